@@ -133,7 +133,8 @@ func (c *Client) claim(ctx context.Context, key string, lease time.Duration, o C
 // Wait must be shorter than the ReadTimeout of go-redis.
 func (p Pipe) DedupClaimWith(ctx context.Context, key string, lease time.Duration, o ClaimOptions) *Cmd[Claim] {
 	leaseMilli, err := milliseconds("lease", lease)
-	args := []any{"dedup", key, "claim", leaseMilli}
+	const mostArgs = 17
+	args := append(make([]any, 0, mostArgs), "dedup", key, "claim", leaseMilli)
 	addTime := func(name string, d time.Duration) {
 		if err == nil && d != 0 {
 			var milli int64
@@ -141,7 +142,7 @@ func (p Pipe) DedupClaimWith(ctx context.Context, key string, lease time.Duratio
 			args = append(args, name, milli)
 		}
 	}
-	addText := func(name, text string) {
+	addText := func(name any, text string) { // a constant becomes an any without an allocation
 		if text != "" {
 			args = append(args, name, text)
 		}

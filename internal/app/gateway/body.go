@@ -21,7 +21,7 @@ import (
 type upload struct {
 	io.ReadCloser // nil until the gateway begins to read
 	conn          *clientConn
-	control       *http.ResponseController
+	control       http.ResponseController
 	timeout       time.Duration
 	http1         bool
 	ended         atomic.Bool

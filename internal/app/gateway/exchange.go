@@ -61,7 +61,7 @@ type exchangeKey struct{}
 
 func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchange {
 	x := &exchange{g: g, began: time.Now(), outcome: "passed", path: upstream.PathOf(r.URL)}
-	conn, control := r.Context().Value(connKey{}).(*clientConn), http.NewResponseController(w)
+	conn, control := r.Context().Value(connKey{}).(*clientConn), *http.NewResponseController(w)
 	g.noteUse(conn)
 	x.upload = upload{conn: conn, control: control, timeout: g.config.ClientTimeout, http1: r.ProtoMajor == 1}
 	x.users.Store(1)
@@ -70,7 +70,7 @@ func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchan
 	x.response = responder{ResponseWriter: w, control: control, g: g, request: x.request, conn: conn, upload: &x.upload, buffer: &x.shares.buffer, asker: x}
 	g.cleanHeader(r)
 	if r.ContentLength != 0 && r.ProtoMajor == 1 { // net/http reads the body even of a refused request
-		_ = control.SetReadDeadline(x.began.Add(g.config.ClientTimeout))
+		_ = x.upload.control.SetReadDeadline(x.began.Add(g.config.ClientTimeout))
 	}
 	return x
 }
@@ -120,17 +120,18 @@ func (x *exchange) report() {
 	if x.response.status >= http.StatusInternalServerError || x.err != nil && x.outcome != "refused" {
 		level = slog.LevelWarn
 	}
-	line := slog.NewRecord(x.began.Add(took), level, "request", 0)
-	line.AddAttrs(slog.String("client", r.RemoteAddr), slog.String("method", r.Method), slog.String("path", r.URL.EscapedPath()),
+	attrs := append(make([]slog.Attr, 0, 9), slog.String("client", r.RemoteAddr), slog.String("method", r.Method), slog.String("path", r.URL.EscapedPath()),
 		slog.Int("status", x.response.status), slog.String("outcome", x.outcome), slog.Int64("us", took.Microseconds()))
 	if x.claim.ID != "" {
-		line.AddAttrs(slog.String("operation", x.claim.ID))
+		attrs = append(attrs, slog.String("operation", x.claim.ID))
 	}
 	if x.claim.ID != "" && x.event.ID != "" { // the event is verified
-		line.AddAttrs(slog.String("sender_id", x.event.ID))
+		attrs = append(attrs, slog.String("sender_id", x.event.ID))
 	}
 	if x.err != nil {
-		line.AddAttrs(slog.String("reason", withoutQuotes(x.err.Error())))
+		attrs = append(attrs, slog.String("reason", withoutQuotes(x.err.Error())))
 	}
+	line := slog.NewRecord(x.began.Add(took), level, "request", 0)
+	line.AddAttrs(attrs...) // each further call would allocate
 	_ = x.g.log.Handler().Handle(context.Background(), line)
 }

@@ -53,22 +53,32 @@ func (g *generation) cleanHeader(r *http.Request) {
 	if !r.ProtoAtLeast(1, 1) || strings.Contains(to, "h2") || strings.Contains(to, "http") || strings.Contains(to, "tls") {
 		delete(h, "Upgrade")
 	}
+	addOwnHeaders(r)
+}
+
+// addOwnHeaders tells the service which way the request has come.
+func addOwnHeaders(r *http.Request) {
+	h, values := r.Header, make([]string, 0, 4) // one allocation for all, as in Header.Clone
+	set := func(name, value string) {
+		values = append(values, value)
+		h[name] = slices.Clip(values[len(values)-1:])
+	}
 	via := "1.1 hapax"
 	if r.ProtoMajor > 1 {
 		via = "2 hapax"
 	} else if r.ProtoMinor == 0 {
 		via = "1.0 hapax"
 	}
-	h["Via"] = []string{strings.Join(append(h["Via"], via), ", ")}
+	set("Via", strings.Join(append(h["Via"], via), ", "))
 	client, _, _ := net.SplitHostPort(r.RemoteAddr)
-	h["X-Forwarded-For"] = []string{strings.Join(append(h["X-Forwarded-For"], client), ", ")}
+	set("X-Forwarded-For", strings.Join(append(h["X-Forwarded-For"], client), ", "))
 	if h["X-Forwarded-Host"] == nil {
-		h["X-Forwarded-Host"] = []string{r.Host}
+		set("X-Forwarded-Host", r.Host)
 	}
 	if h["X-Forwarded-Proto"] == nil && r.TLS != nil {
-		h["X-Forwarded-Proto"] = []string{"https"}
+		set("X-Forwarded-Proto", "https")
 	} else if h["X-Forwarded-Proto"] == nil {
-		h["X-Forwarded-Proto"] = []string{"http"}
+		set("X-Forwarded-Proto", "http")
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 // responder writes the response of one request, and limits how long a write may take.
 type responder struct {
 	http.ResponseWriter
-	control *http.ResponseController
+	control http.ResponseController
 	g       *generation
 	request *http.Request
 	conn    *clientConn

@@ -28,7 +28,7 @@ func (g *Gateway) notePassed(rt *route, r *http.Request) {
 
 // warnOfMethod warns once if a client relies on a key with a method that the route does not protect (E4).
 func (g *Gateway) warnOfMethod(rt *route, r *http.Request) {
-	if r.Method != http.MethodPut && r.Method != http.MethodDelete {
+	if r.Method != http.MethodPut && r.Method != http.MethodDelete || rt.methodWarning.Raised() {
 		return
 	}
 	if key, _, _ := rt.keyRule().Key(r, nil); key == "" && r.Header[rt.KeyHeader] == nil && r.Header[httpop.KeyHeader] == nil {

@@ -37,7 +37,7 @@ type GraceFallback struct {
 func (f *GraceFallback) Claim(q *Request, send func(grace time.Duration) error) error {
 	if at := f.refusedAt.Load(); q.Grace() > 0 && (at == nil || time.Since(*at) >= time.Minute) {
 		err := send(q.Grace())
-		if !redis.HasErrorPrefix(err, "syntax error") && !redis.HasErrorPrefix(err, "wrong number of arguments") {
+		if err == nil || !redis.HasErrorPrefix(err, "syntax error") && !redis.HasErrorPrefix(err, "wrong number of arguments") {
 			return err
 		}
 		f.refusedAt.Store(new(time.Now()))
