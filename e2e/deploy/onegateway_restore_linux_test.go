@@ -11,8 +11,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// The first and the last step of each restore in one-gateway.md.
-const stopAndFetch, startAgain = "Stop, and fetch the backup", "Start the gateway again"
+// The steps of restore.md that each restore of one gateway takes.
+const (
+	stopEverything = "1. Stop everything"
+	fetchTheBackup = "2. Fetch and check the backup"
+	startAgain     = "6. Start the backup and the gateways"
+)
 
 // TestOneGatewayAfterALoss loses the disk of a gateway whose backup has missed the last payments. None runs twice.
 func TestOneGatewayAfterALoss(t *testing.T) {
@@ -27,18 +31,23 @@ func TestOneGatewayAfterALoss(t *testing.T) {
 	s.do("3. Backups")
 	s.s3.AwaitGeneration(s.host.units[followUnit].Log, "1")
 	s.host.systemctl("stop", followUnit)
-	const complete = "Complete the lost operations"
-	s.payAndList(s.restoreBlocks(complete, "csv")[0].Text)
+	s.payAndList(restoreBlocks(t, lostOperations, "csv")[0].Text)
 	s.host.units[gatewayUnit].Kill()
 	harness.WantEqual(t, nil, os.RemoveAll(s.host.root+"/var/lib"))
 
-	s.restoreSteps("", stopAndFetch, "If the data is lost")
-	blocks := s.restoreBlocks(complete, "sh")
-	command := strings.Fields(strings.TrimPrefix(s.host.local.Replace(blocks[0].Text), "sudo "))
-	server := &harness.WebProgram{Server: &harness.Server{T: t}, Dir: s.archive, Command: append([]string{"env", s.host.path()}, command...)}
+	s.restoreSteps("", stopEverything, fetchTheBackup, "If the data is lost")
+	variables := runbookVariables(t, "one gateway")
+	script := strings.ReplaceAll(restoreBlocks(t, "One gateway", "sh")[0].Text, "&& sudo ", "&& exec ") // so that the server gets Ctrl-C
+	script = s.host.local.Replace(`sudo() { "$@"; }; ` + variables + script)
+	server := &harness.WebProgram{Server: &harness.Server{T: t}, Dir: s.archive, Command: []string{"env", s.host.path(), "bash", "-c", script}}
 	server.Launch()
 	server.AwaitLog("Ready")
-	s.completeLost(s.host, blocks[1:])
+	blocks := restoreBlocks(t, lostOperations, "sh")
+	harness.WantText(t, "the runbook", restorePage(t), "`--dir $DATA`")
+	for i := range blocks {
+		blocks[i].Text = variables + strings.TrimSpace(blocks[i].Text) + " --dir $DATA"
+	}
+	s.completeLost(s.host, blocks)
 	harness.WantEqual(t, 0, server.Stop(syscall.SIGINT))
 	s.restoreSteps("", startAgain)
 	s.retryAll()
@@ -53,16 +62,18 @@ ask DEL $(ask KEYS 'httpidem:*')`)
 	s.host.systemctl("stop", followUnit)
 	s.payments.pay("after-the-mistake")
 
-	s.restoreSteps("", stopAndFetch)
+	s.restoreSteps("", stopEverything, fetchTheBackup)
 	s.restoreSteps("OLD=$(ls -d /var/lib/hapax-gateway/data-old-* | tail -n 1)\n", "If the backup is behind")
-	blocks := s.restoreBlocks("After a mistake", "sh")
-	mistake := regexp.MustCompile(`(\S+Z) delete db=0 key="httpidem:`).FindStringSubmatch(s.host.run(s.archive, blocks[0].Text))
+	blocks := restoreBlocks(s.t, "After a mistake", "sh")
+	harness.WantText(s.t, "the runbook", restorePage(s.t), "`--op delete`")
+	dump := strings.Replace(blocks[0].Text, "--op flush-all,flush-db", "--op delete", 1)
+	mistake := regexp.MustCompile(`(\S+Z) delete db=0 key="httpidem:`).FindStringSubmatch(s.host.run(s.archive, dump))
 	if mistake == nil {
 		s.t.Fatal("the page's dump does not show the mistake")
 	}
-	output := s.host.run(s.archive, "UNTIL="+mistake[1]+"\n"+blocks[1].Text)
+	output := s.host.run(s.archive, "UNTIL="+mistake[1]+" "+runbookVariables(s.t, "one gateway")+blocks[1].Text)
 	for _, name := range []string{"check your ledger since", "resend webhooks since"} {
-		harness.WantText(s.t, "the page", s.sections["Restore"], "`"+name+"`")
+		harness.WantText(s.t, "the runbook", restorePage(s.t), "`"+name+"`")
 		harness.WantText(s.t, "the output of restore", output, "\n"+name+":")
 	}
 	s.restoreSteps("", startAgain)
@@ -73,18 +84,8 @@ func (s *shop) restoreSteps(variables string, titles ...string) {
 	s.t.Helper()
 	s.done["Restore"] = true
 	for _, title := range titles {
-		for _, block := range s.restoreBlocks(title, "sh") {
-			s.host.run(s.archive, variables+block.Text)
+		for _, block := range restoreBlocks(s.t, title, "sh") {
+			s.host.run(s.archive, runbookVariables(s.t, "one gateway")+variables+block.Text)
 		}
 	}
-}
-
-func (s *shop) restoreBlocks(title, tag string) []harness.Block {
-	s.t.Helper()
-	_, rest, found := strings.Cut(s.sections["Restore"], "\n### "+title+"\n")
-	if !found {
-		s.t.Fatalf("the restore has no step %q", title)
-	}
-	step, _, _ := strings.Cut(rest, "\n### ")
-	return harness.FencedBlocks(step, tag)
 }

@@ -31,11 +31,10 @@ type rescue struct {
 	login     string // the flags of cli for the server
 }
 
-// newRescue takes the variables from the row of the page's table that has this text.
+// newRescue takes the variables from the row of restore.md's table that has this text.
 func newRescue(s *site, s3 *harness.S3, row string) *rescue {
 	page := string(harness.Read(s.t, "../docs/operating/rescue.md"))
-	variables := regexp.MustCompile(row + ".*`(DATA=.*)`").FindStringSubmatch(page)[1]
-	return &rescue{site: s, host: s.machines[0], s3: s3, page: page, variables: variables + "\n"}
+	return &rescue{site: s, host: s.machines[0], s3: s3, page: page, variables: runbookVariables(s.t, row)}
 }
 
 func (r *rescue) block(title string) string {

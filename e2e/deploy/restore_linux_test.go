@@ -112,7 +112,16 @@ ask ACL LOAD > /dev/null`
 	return false
 }
 
-// restore runs the blocks of the runbook. Of the sections that depend on what has happened, it takes those with these titles.
+// restorePage returns the runbook.
+func restorePage(t *testing.T) string { return string(harness.Read(t, "../docs/operating/restore.md")) }
+
+// runbookVariables returns the line that sets DATA and UNITS, from the row of the runbook's table that has this text.
+func runbookVariables(t *testing.T, row string) string {
+	return regexp.MustCompile(row + ".*`(DATA=.*)`").FindStringSubmatch(restorePage(t))[1] + "\n"
+}
+
+// restore runs the blocks of the runbook for a server. Of the sections that depend on what has happened, it takes those
+// with these titles.
 func (s *site) restore(cases ...string) {
 	s.t.Helper()
 	places := map[string][]*machine{
@@ -121,19 +130,23 @@ func (s *site) restore(cases ...string) {
 		"# On each other machine":          s.machines[1:],
 		"# On each machine with a gateway": s.machines[:1],
 	}
-	page, until := string(harness.Read(s.t, "../docs/operating/restore.md")), ""
+	page, until := restorePage(s.t), ""
 	if len(s.machines) > 1 {
 		cases = append(cases, "In a cluster")
 	}
 	for _, title := range cases {
 		harness.WantText(s.t, "the runbook", page, "### "+title+"\n")
 	}
-	optional := []string{"If the backup is behind", "If the data is lost", "After a mistake", "In a cluster"}
+	optional := []string{"If the backup is behind", "If the data is lost", "After a mistake", "One gateway", "In a cluster"}
 	for _, section := range regexp.MustCompile(`\n###? `).Split(page, -1) {
-		if title, _, _ := strings.Cut(section, "\n"); slices.Contains(optional, title) && !slices.Contains(cases, title) {
+		title, _, _ := strings.Cut(section, "\n")
+		if slices.Contains(optional, title) && !slices.Contains(cases, title) {
 			continue
 		}
-		if strings.HasPrefix(section, lostOperations) { // step 5 leads there
+		if title == lostOperations {
+			if s.beforeGateways != nil {
+				s.beforeGateways()
+			}
 			continue
 		}
 		for _, block := range harness.FencedBlocks(section, "sh") {
@@ -141,12 +154,9 @@ func (s *site) restore(cases ...string) {
 			if places[where] == nil {
 				s.t.Fatalf("%q names no machine", where)
 			}
-			if where == "# On each machine with a gateway" && s.beforeGateways != nil {
-				s.beforeGateways()
-			}
 			for _, m := range places[where] {
-				variables := fmt.Sprintf("UNTIL=%s OLD=%s\n", until, strings.TrimPrefix(strings.Join(m.oldDirectories(), ""), m.root))
-				output := s.runBlock(m, page, variables+script)
+				variables := fmt.Sprintf("UNTIL=%s OLD=%s ", until, strings.TrimPrefix(strings.Join(m.oldDirectories(), ""), m.root))
+				output := s.runBlock(m, page, variables+runbookVariables(s.t, "a server"), script)
 				if strings.Contains(script, " dump ") {
 					until = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`).FindString(output)
 				}
@@ -170,20 +180,21 @@ true`
 
 // runBlock runs a block of the runbook, and returns its output. On a troubled site, the block first fails at each of its
 // commands, and runs once more after it has succeeded. After a failure, the operator tries to start the server anyway.
-func (s *site) runBlock(m *machine, page, script string) (output string) {
+func (s *site) runBlock(m *machine, page, variables, script string) (output string) {
 	s.t.Helper()
+	script = variables + script
 	if !s.troubled {
 		return m.run(s.archive, script)
 	}
-	start := regexp.MustCompile(`(?m)^sudo test -e .*`).FindString(page)
+	start := regexp.MustCompile(`(?m)^sudo test -e .* --no-block .*`).FindString(page)
 	if m != s.machines[0] {
 		start = regexp.MustCompile(`(?m)^sudo test ! -e .*`).FindString(page)
 	}
 	for call := 1; call <= strings.Count(script, "sudo "); call++ {
 		harness.WantText(s.t, "the output", m.run(s.archive, fmt.Sprintf(failing, call, script)), "THIS CALL FAILS")
-		if !strings.Contains(script, "systemctl start") {
+		if !strings.Contains(script, "systemctl enable") {
 			before := m.units["hapax.service"]
-			m.run(s.archive, fmt.Sprintf(failing, 0, start))
+			m.run(s.archive, fmt.Sprintf(failing, 0, variables+start))
 			harness.WantEqual(s.t, true, m.units["hapax.service"] == before)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-const lostOperations = "Complete the lost operations\n"
+const lostOperations = "5. Complete the lost operations"
 
 // TestNothingRunsTwiceAfterALoss loses the disk of a server whose backup has missed the last payments.
 func TestNothingRunsTwiceAfterALoss(t *testing.T) {
@@ -30,22 +30,28 @@ func TestNothingRunsTwiceAfterALoss(t *testing.T) {
 	s3.AwaitGeneration(first.units[followUnit].Log, "1")
 	s.follow("Three nodes")
 	first.systemctl("stop", followUnit)
-	s.payAndList(lostBlocks(t, "csv")[0].Text)
+	s.payAndList(restoreBlocks(t, lostOperations, "csv")[0].Text)
 	for _, m := range s.machines {
 		m.systemctl("stop", "hapax-gateway", "hapax")
 		harness.WantEqual(t, nil, os.RemoveAll(m.root+"/var/lib/hapax"))
 	}
 
-	s.beforeGateways = func() { s.completeLost(first, lostBlocks(t, "sh")) }
+	s.beforeGateways = func() { s.completeLost(first, restoreBlocks(t, lostOperations, "sh")) }
 	s.restore("If the data is lost")
 	s.retryAll()
 	harness.WantText(t, "the library's result", first.run(s.archive, "./hapax ops show hapax:refund-7"), "re_9")
 }
 
-// lostBlocks returns the blocks with this tag in the runbook's section on lost operations.
-func lostBlocks(t *testing.T, tag string) []harness.Block {
-	_, section, _ := strings.Cut(string(harness.Read(t, "../docs/operating/restore.md")), "\n## "+lostOperations)
-	return harness.FencedBlocks(section, tag)
+// restoreBlocks returns the blocks with this tag that follow a heading of the runbook.
+func restoreBlocks(t *testing.T, title, tag string) []harness.Block {
+	t.Helper()
+	_, rest, _ := strings.Cut(restorePage(t), "# "+title+"\n")
+	section, _, _ := strings.Cut(rest, "\n##")
+	blocks := harness.FencedBlocks(section, tag)
+	if len(blocks) == 0 {
+		t.Fatalf("the runbook has no block of %s under %q", tag, title)
+	}
+	return blocks
 }
 
 // payAndList makes the payments that will be lost, and adds them to the page's list. The ledger lacks one response.

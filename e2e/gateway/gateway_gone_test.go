@@ -25,7 +25,7 @@ func TestAGatewayTakesNoPaymentWhileItsDirectoryIsGone(t *testing.T) {
 	harness.WantPost(t, g.URL()+"/pay", "before", http.StatusOK)
 
 	move("data", "away")
-	g.AwaitLog("failures.md#the-data-directory-is-gone")
+	g.AwaitLog("only copy of the data. See docs/operating/rescue.md")
 	harness.WantEqual(t, http.StatusServiceUnavailable, readiness())
 	harness.WaitForPage(t, "http://"+admin+"/metrics", "\nhapax_gateway_store_directory_gone 1\n")
 	harness.WantPost(t, g.URL()+"/pay", "meanwhile", http.StatusServiceUnavailable)

@@ -32,7 +32,7 @@ func TestARescueHasTheResultsFromBeforeTheStartAndAfterTheLoss(t *testing.T) {
 	if err := os.Rename(dir, dir+"-old"); err != nil { // in one step, because the server may be creating a file
 		t.Fatal(err)
 	}
-	s.AwaitLog("failures.md#the-data-directory-is-gone")
+	s.AwaitLog("only copy of the data. See docs/operating/rescue.md")
 	if err := os.RemoveAll(dir + "-old"); err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ import (
 
 // This file replaces the placeholders of a rescued store with the records of an earlier backup.
 //
-// The rescue has every key as it was at the end, so it decides which keys exist. The other way round, a backup plus a list
-// of the later operations, has charged twice and lost a webhook.
+// The rescue has every key as it was at the end, so it decides which keys exist. The backup only adds results: it lacks the
+// later operations, whose retries would run again, and the later webhooks.
 //
 // A placeholder gets the backup's last record of its key, if that is completed and has the same kind and deadline. With
 // another deadline, the record is of an earlier operation. A pending IDEM record has the same deadline, but would let its

@@ -25,7 +25,7 @@ const (
 
 // DirectoryGoneAdvice ends the messages about DirectoryGone.
 const DirectoryGoneAdvice = "Do not stop the server, because it may have the only copy of the data. " +
-	"See docs/operating/failures.md#the-data-directory-is-gone"
+	"See docs/operating/rescue.md"
 
 // Write is a kind of write.
 type Write uint8
