@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 tool=(go tool "-modfile=$PWD/tools/go.mod")
 # nomsgpack halves the code of Gin. lint keeps the short size of tests, so that their compiled code is in Go's cache.
-tags=integration,release,rust,dotnet,nuget,artefacts,nomsgpack,lint
+tags=integration,release,rust,dotnet,llama,nuget,artefacts,nomsgpack,lint
 
 unformatted=$(git ls-files --cached --others --exclude-standard '*.go' | xargs "${tool[@]}" goimports -local github.com/hapaxkv/hapax -l)
 if [ -n "$unformatted" ]; then

@@ -29,12 +29,13 @@ groups_of() {
 	test-go-at | test-js-at | test-java-at | test-across) echo "$programs" runtimes ;;
 	test-kubernetes) echo "$programs" kubernetes ;;
 	test-dotnet | test-csharp) echo "$programs" dotnet ;;
+	test-llama) echo llama ;;
 	test-rust | lint-rust) echo rust ;;
 	test-arm64 | test-architectures) echo qemu ;;
 	release) echo node java python rust release ;;
 	push) echo push ;;
 	test-artefacts) echo node java python rust release qemu artefacts push ;;
-	test-release) echo "$programs" others runtimes rabbitmq kubernetes dotnet rust release qemu artefacts push ;;
+	test-release) echo "$programs" others runtimes rabbitmq kubernetes dotnet llama rust release qemu artefacts push ;;
 	*)
 		echo "tools/test-deps.sh: the Makefile has no test or linter \"$1\". make help lists them" >&2
 		return 2
@@ -136,6 +137,8 @@ need_kubernetes() {
 }
 
 need_dotnet() { conda dotnet=10.0 ../lib/dotnet/dotnet dotnet; }
+
+need_llama() { conda llama.cpp=9222 llama-server; }
 
 need_rust() {
 	need_gcc
