@@ -33,6 +33,7 @@ from ._options import (
 from ._reconcile import Reconcile
 from ._result import Result
 from ._run import Run
+from ._shield import Shielded, check_shield
 from ._sweep import Sweep
 
 if TYPE_CHECKING:
@@ -59,10 +60,16 @@ class RunOptions(TypedDict, total=False):
     verbatim_key: bool
 
 
-def _check_options(client: Commands, options: RunOptions) -> None:
+class AsyncRunOptions(RunOptions, total=False):
+    """The options of `AsyncClient.run`."""
+
+    shield: bool
+
+
+def _check_options(client: Commands, options: RunOptions, *more: str) -> None:
     """Check the options of the decorator before its first call."""
     names = RunOptions.__annotations__
-    check_names(options, [*names, "key", "fingerprint", "name", "shared_keys", "may_differ"], "idempotent()")
+    check_names(options, [*names, *more, "key", "fingerprint", "name", "shared_keys", "may_differ"], "idempotent()")
     defaults = Client.run.__kwdefaults__ or {}
     Run(client, **{name: options.get(name, defaults[name]) for name in names})  # type: ignore[arg-type]
 
@@ -325,7 +332,7 @@ class AsyncClient(Commands):
         fn: Callable[[Operation], Awaitable[T]],
         *,
         fingerprint: object = None,
-        **options: "Unpack[RunOptions]",
+        **options: "Unpack[AsyncRunOptions]",
     ) -> Result[T]: ...
 
     # With T alone, a lambda that returns a coroutine would match both, and mypy would infer Any.
@@ -336,7 +343,7 @@ class AsyncClient(Commands):
         fn: Callable[[Operation], Awaitable[T] | T],
         *,
         fingerprint: object = None,
-        **options: "Unpack[RunOptions]",
+        **options: "Unpack[AsyncRunOptions]",
     ) -> Result[T]: ...
 
     async def run(
@@ -357,13 +364,25 @@ class AsyncClient(Commands):
         nothing_done_on: ErrorClasses = (),
         returns: object = None,
         verbatim_key: bool = False,
+        shield: bool = False,
     ) -> Result[Any]:
         """See `Client.run`. The value of `fn` is awaited if it can be. Cancelling `fn` counts as an exception.
 
         >>> value, replayed = await client.run("order-7", lambda op: charge(op.id, 5), fingerprint={"amount": 5})
 
         `reconcile` may be a coroutine function.
+
+        Args:
+            shield: Once `fn` has begun, a cancellation waits until `fn` has ended and its value is stored, and is
+                raised then. If `fn` fails meanwhile, its error is logged. Before `fn` begins, a cancellation ends the
+                call at once, and `fn` does not run. `fn` has a task of its own, with a copy of the context variables.
+
+                An outer timeout fires late, and nothing ends a function that hangs, so give `fn` a timeout inside.
+                Shield the outermost `run`, because the cancellation still reaches those around this one. Await `drain`
+                in a `finally`, because `asyncio.run` cancels every task when it ends, also that of `fn`. On
+                Python 3.10, Ctrl-C does so before your `finally` runs, unless you handle SIGINT.
         """
+        check_shield(shield)
         run = Run(
             self,
             mode=mode,
@@ -379,20 +398,13 @@ class AsyncClient(Commands):
             returns=returns,
             verbatim_key=verbatim_key,
         )
+        if shield:
+            with self._runner.delaying_drain():
+                return await Shielded(run, key, fn).call(fingerprint)
         attempt = await run.begin(key, fn, fingerprint)
         if isinstance(attempt, Result):
             return attempt
-        outer = running.set(attempt.operation)
-        try:
-            value = fn(attempt.operation)
-            if inspect.isawaitable(value):
-                value = await value
-        except BaseException as error:
-            await attempt.fail(error)
-            raise
-        finally:
-            running.reset(outer)
-        return await run.finish(attempt, value)
+        return await run.finish(attempt, await run.call(attempt, fn))
 
     def idempotent(
         self,
@@ -402,14 +414,15 @@ class AsyncClient(Commands):
         name: str | None = None,
         shared_keys: bool = False,
         may_differ: Collection[str] = (),
-        **options: "Unpack[RunOptions]",
+        **options: "Unpack[AsyncRunOptions]",
     ) -> Callable[[Callable[P, Awaitable[T]]], Callable[P, Coroutine[Any, Any, T]]]:
         """`Client.idempotent` for a coroutine function.
 
         >>> @client.idempotent(key=lambda order, amount: f"refund-{order}")
         ... async def refund(order: UUID, amount: Decimal) -> Receipt: ...
         """
-        _check_options(self, options)
+        _check_options(self, options, "shield")
+        check_shield(options.get("shield", False))
 
         def decorate(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
             check_kind(function, may_be_async=True)

@@ -1,8 +1,9 @@
 """The steps of `run` before and after the function, which both clients share."""
 
 import contextlib
+import inspect
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any, NamedTuple
 
@@ -16,6 +17,7 @@ from ._log import callers_stack_level, log
 from ._lost_id import check_key
 from ._machine import ASK_LIMIT_MS, Kind
 from ._marks import Marks
+from ._operation import Operation, running
 from ._options import ErrorClasses, Mode, checked_errors, options_of_call
 from ._reconcile import Happened, Reconcile, Reconciler
 from ._record import Forbidden, read_record
@@ -29,6 +31,14 @@ class RawResult(NamedTuple):
     """As the value of a function: store these bytes, which are not JSON. A replay raises NotReplayable with them."""
 
     result: bytes
+
+
+class Ended(NamedTuple):
+    """A function has returned, and the store knows it."""
+
+    key: str
+    value: object
+    encoded: _value.Encoded | None  # None if the function has said that nothing must be stored
 
 
 _ANY = Annotation(Hint(Any, {}))
@@ -61,6 +71,11 @@ class Run:
 
     async def begin(self, key: str, fn: object, fingerprint: object) -> Attempt | Result:
         """Check the arguments, and claim the key. Return the attempt if `fn` must run."""
+        checked = self.check(key, fn, fingerprint)
+        begun = await self.claim(key, checked)
+        return await self.replay(begun, key, checked.marks) if isinstance(begun, Replay) else begun
+
+    def check(self, key: str, fn: object, fingerprint: object) -> Fingerprint:
         if not isinstance(key, str) or not key:
             raise (ValueError if key == "" else TypeError)(f"the key must be text that is not empty, not {key!r}")
         key.encode()  # fails now for half of a surrogate pair
@@ -74,27 +89,57 @@ class Run:
         checked = _checked_fingerprint(fingerprint)
         if tenant := _django.tenant():
             checked = checked._replace(marks=checked.marks._replace(tenant=tenant))
+        return checked
+
+    async def claim(self, key: str, fingerprint: Fingerprint) -> Attempt | Replay:
         with about(key):
-            begun = await self._claim(key, checked)
-            if isinstance(begun, Replay):
-                if checked.marks.texts or checked.marks.tenant:
-                    await self._check_replay(key, checked.marks)
-                return Result(self._decode(key, begun.result), True)
-        begun.operation._nothing_done_on = self._nothing_done_on
+            begun = await self._claim(key, fingerprint)
+        if isinstance(begun, Attempt):
+            begun.operation._nothing_done_on = self._nothing_done_on
         return begun
 
+    async def replay(self, replay: Replay, key: str, marks: Marks) -> Result:
+        with about(key):
+            if marks.texts or marks.tenant:
+                await self._check_replay(key, marks)
+            return Result(self._decode(key, replay.result), True)
+
+    async def call(self, attempt: Attempt, fn: Callable[[Operation], Any]) -> object:
+        """Call the function of an AsyncClient, and await its value if it can be."""
+        outer = running.set(attempt.operation)
+        try:
+            value = fn(attempt.operation)
+            return await value if inspect.isawaitable(value) else value
+        except BaseException as error:
+            await attempt.fail(error)
+            raise
+        finally:
+            running.reset(outer)
+
     async def finish(self, attempt: Attempt, value: object) -> Result:
+        return self.result(await self.store(attempt, value))
+
+    async def store(self, attempt: Attempt, value: object) -> Ended:
+        key = attempt.spec.id
         if said := attempt.operation._said:
             await attempt.end(said)
-            return Result(value, False)
-        key = attempt.spec.id
+            return Ended(key, value, None)
         with about(key):
             try:
-                result, lost_classes, decoded = self._encode(value)
+                encoded = self._encode(value)
             except Exception as error:
                 await attempt.store(encode_done(Reason.TOO_LARGE))
                 raise NotReplayable(f"{key!r} ran, but its value cannot be stored: {error}") from error
-            await attempt.store(result)
+            await attempt.store(encoded.result)
+        return Ended(key, value, encoded)
+
+    def result(self, ended: Ended) -> Result:
+        """Return the value as a retry would get it, and warn of what it has lost."""
+        key, value, encoded = ended
+        if encoded is None:
+            return Result(value, False)
+        result, lost_classes, decoded = encoded
+        with about(key):
             if lost_classes:
                 warnings.warn(
                     f"The value of {key!r} has the data of {', '.join(sorted(lost_classes))} without its class. "

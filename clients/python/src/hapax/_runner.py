@@ -6,7 +6,7 @@ import dataclasses
 import os
 import secrets
 from collections import defaultdict
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterator
 from typing import NamedTuple
 
 from . import _clock, _exit
@@ -65,7 +65,7 @@ class _Process:
 
     renewer: Renewers
     open: dict[str, "Attempt"] = dataclasses.field(default_factory=dict)  # by key, the attempts that guard it
-    active: set["Attempt"] = dataclasses.field(default_factory=set)  # claiming, working, or in the backlog
+    active: set[object] = dataclasses.field(default_factory=set)  # claiming, working, or in the backlog
     noting: set["Attempt"] = dataclasses.field(default_factory=set)  # their notes for the operator are not sent yet
     backlog_bytes: dict["Attempt", int] = dataclasses.field(default_factory=dict)
 
@@ -113,7 +113,7 @@ class Runner:
         except (OutcomeUnknown, InProgress, KeyReused) as error:
             return isinstance(error, OutcomeUnknown)
         if isinstance(begun, Attempt):  # the owner has come back, and has released the key
-            await begun._settle(Ending.NEVER_BEGAN, b"")
+            await begun.release()
         return False
 
     async def begin(self, spec: Spec, reconciler: Reconciler | None = None) -> "Attempt | Replay":
@@ -131,6 +131,16 @@ class Runner:
                 return begun
             if _clock.now_ms() >= wait_end:
                 raise _error(Outcome.IN_PROGRESS, spec)
+
+    @contextlib.contextmanager
+    def delaying_drain(self) -> Iterator[None]:
+        """Let `drain` wait for this block too, which may be about to claim in another task."""
+        active, block = self.process.active, object()
+        active.add(block)
+        try:
+            yield
+        finally:
+            active.discard(block)
 
     async def drain(self, timeout_ms: float) -> bool:
         """Wait until no work runs, and the backlog is empty. Return False if the time has passed first."""
@@ -198,7 +208,7 @@ class Attempt:
             self._detach()
             raise
         if outcome is Outcome.RUN:
-            await self._settle(Ending.NEVER_BEGAN, b"")
+            await self.release()
             if no_thread:
                 raise no_thread
             return None
@@ -230,6 +240,10 @@ class Attempt:
         result = encode_done(reason, status) if self.spec.options.mode == "strict" else b""
         if error := await self._settle(how, result):
             log.warning("%s", error)
+
+    async def release(self) -> None:
+        """Free the key before the work has begun, also in strict mode."""
+        await self._settle(Ending.NEVER_BEGAN, b"")
 
     async def fail(self, error: BaseException | None) -> None:
         """End the attempt after an exception, unless it has ended."""
