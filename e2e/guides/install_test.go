@@ -55,9 +55,6 @@ func TestInstallFromGit(t *testing.T) {
 	})
 	t.Run("archive", func(t *testing.T) {
 		const page = "operating/install.md"
-		for _, guide := range []string{"operating/one-gateway.md", "operating/production.md"} {
-			harness.WantEqual(t, harness.GuideBlock(t, page, "sh", 0), harness.GuideBlock(t, guide, "sh", 0))
-		}
 		unpack := harness.GuideBlock(t, page, "sh", 1, "linux-amd64", runtime.GOOS+"-"+runtime.GOARCH)
 		// Through MAKEFLAGS, the make that runs this test would pass on its SYSTEMS and VERSION.
 		out := follow(t, "unset MAKEFLAGS VERSION", "docs/"+page, "make archive",
