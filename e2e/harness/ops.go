@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -63,14 +62,10 @@ func (o Operator) Want(code int, text string, args ...string) string {
 	return out
 }
 
-// Runbook returns the code blocks of the page that have this tag.
+// Runbook returns the code blocks that have this tag, from the pages on stuck payments and for support.
 func Runbook(t *testing.T, tag string) []Block {
 	t.Helper()
-	page, err := os.ReadFile("../docs/operating/stuck.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return FencedBlocks(string(page), tag)
+	return FencedBlocks(string(Read(t, "../docs/operating/stuck.md"))+string(Read(t, "../docs/operating/support.md")), tag)
 }
 
 // NarrowUsers returns the rules on the page of permissions: first the user oncall, then what the console needs besides.
