@@ -36,7 +36,7 @@ var chartBars = []struct{ server, name, color string }{
 
 const (
 	panelWidthPx  = 380
-	panelHeightPx = 108
+	panelHeightPx = 124
 	marginPx      = 16
 	barLeftPx     = 56
 	longestBarPx  = 230
@@ -71,7 +71,7 @@ func (p panel) render(r *Report) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, `<text y="12"><tspan font-weight="bold">%s</tspan><tspan dx="8" fill="#59636e">%s is better</tspan></text>`+"\n",
-		html.EscapeString(p.label+r.releaseOf(p.group)), direction)
+		html.EscapeString(p.label), direction)
 	for i, bar := range chartBars {
 		widthPx, label := 0, "not measured"
 		if medians[i] > 0 {
@@ -80,5 +80,7 @@ func (p panel) render(r *Report) string {
 		fmt.Fprintf(&b, `<g transform="translate(0 %d)"><text y="13">%s</text><rect x="%d" width="%d" height="16" fill="%s"/><text x="%d" y="13">%s</text></g>`+"\n",
 			(i+1)*barPitchPx, bar.name, barLeftPx, widthPx, bar.color, barLeftPx+widthPx+6, label)
 	}
+	fmt.Fprintf(&b, `<text x="%d" y="%d" font-size="11" fill="#59636e">%s</text>`+"\n",
+		barLeftPx, (len(chartBars)+1)*barPitchPx+8, html.EscapeString(strings.Trim(r.originOf(p.group), " ()")))
 	return b.String()
 }

@@ -8,46 +8,17 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 )
-
-// bareProxyWord is the first argument that makes this program run as a plain reverse proxy. The gateway runs in
-// its own process, so a fair comparison needs one for the proxy too.
-const bareProxyWord = "bare-proxy"
-
-func becomeBareProxyIfAsked() {
-	if len(os.Args) != 4 || os.Args[1] != bareProxyWord {
-		return
-	}
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: os.Args[3]})
-	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: 100} // with the default of 2, it would mostly connect
-	proxy.BufferPool = &copyBuffers{}
-	fmt.Fprintln(os.Stderr, http.ListenAndServe(os.Args[2], proxy))
-	os.Exit(1)
-}
-
-// copyBuffers saves the proxy from allocating 32 KB for each response. The gateway has such a pool too.
-type copyBuffers struct{ pool sync.Pool }
-
-type copyBuffer = [32 << 10]byte
-
-func (c *copyBuffers) Get() []byte {
-	if b, ok := c.pool.Get().(*copyBuffer); ok {
-		return b[:]
-	}
-	return new(copyBuffer)[:]
-}
-
-func (c *copyBuffers) Put(b []byte) { c.pool.Put((*copyBuffer)(b)) }
 
 // httpLoad is what clients send to a proxy.
 type httpLoad struct {
@@ -57,10 +28,12 @@ type httpLoad struct {
 
 	newCallers bool // each request is the first of its caller
 	onPostgres bool // the store is PostgreSQL at its default settings
+	besideSets bool // the bare proxy sends two SET commands to a Redis that syncs each write
 }
 
 var httpLoads = []httpLoad{
 	{name: "new requests", method: http.MethodPost, clients: 50},
+	{name: "new requests, beside two SETs", method: http.MethodPost, clients: 32, besideSets: true},
 	{name: "new requests of new callers", method: http.MethodPost, clients: 50, newCallers: true},
 	{name: "replays", method: http.MethodPost, clients: 50, keys: 200},
 	{name: "requests that pass", method: http.MethodPut, clients: 50},
@@ -96,7 +69,12 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	line := []string{filepath.Join(filepath.Dir(c.binary), "hapax"), "gateway", "--listen", "ADDRESS",
+	adminPort, err := freePort()
+	if err != nil {
+		return nil, err
+	}
+	admin := "127.0.0.1:" + adminPort
+	line := []string{filepath.Join(filepath.Dir(c.binary), "hapax"), "gateway", "--listen", "ADDRESS", "--admin", admin,
 		"--upstream", service.URL, "--scope", "header:X-Account", "--new-keys", "about 6000000/1m"}
 	var db *postgres
 	if l.onPostgres {
@@ -108,7 +86,16 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 	} else {
 		line = append(line, "--dir", "data")
 	}
-	other, err := startProxy(self, bareProxyWord, "ADDRESS", service.Listener.Addr().String())
+	bareLine := []string{self, bareProxyWord, "ADDRESS", service.Listener.Addr().String()}
+	if l.besideSets {
+		store, err := start(contender{name: reference, binary: reference + "-server"}, durable...)
+		if err != nil {
+			return nil, err
+		}
+		defer store.stop()
+		bareLine = append(bareLine, store.addr())
+	}
+	other, err := startProxy(bareLine...)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +112,7 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 		if err != nil {
 			return nil, err
 		}
-		f, err := l.drive(gateway, db, &sent, duration)
+		f, err := countAllocations(admin, &sent, func() (figures, error) { return l.drive(gateway, db, &sent, duration) })
 		if err == nil && l.clients == 1 {
 			var syncMilli float64
 			syncMilli, err = timeOfSync(o, c)
@@ -138,6 +125,36 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 		all = append(all, f)
 	}
 	return [][]figures{all[1:]}, nil
+}
+
+var allocationsMetric = regexp.MustCompile(`(?m)^go_memstats_mallocs_total (\S+)$`)
+
+// countAllocations adds those of a gateway, with its embedded store, to the figures of a load.
+func countAllocations(admin string, sent *atomic.Uint64, load func() (figures, error)) (figures, error) {
+	total := func() (float64, error) {
+		res, err := http.Get("http://" + admin + "/metrics")
+		if err != nil {
+			return 0, err
+		}
+		defer res.Body.Close()
+		text, err := io.ReadAll(res.Body)
+		if m := allocationsMetric.FindSubmatch(text); m != nil {
+			return strconv.ParseFloat(string(m[1]), 64)
+		}
+		return 0, errors.Join(errors.New("the gateway's metrics have no count of allocations"), err)
+	}
+	first, err := total()
+	if err != nil {
+		return nil, err
+	}
+	sentBefore := sent.Load()
+	f, err := load()
+	if err != nil {
+		return nil, err
+	}
+	last, err := total()
+	f[metricAllocations] = (last - first) / float64(sent.Load()-sentBefore)
+	return f, err
 }
 
 // httpDurations returns how long each load runs. The first is a warm-up: it opens connections, and stores the responses

@@ -25,8 +25,8 @@ func TestGatewayRows(t *testing.T) {
 		t.Fatalf("%+v", rows)
 	}
 	for i, row := range rows {
-		if row.Metrics[metricKept].Median <= 0 && (!httpLoads[i].onPostgres || postgresBin() != "") {
-			t.Errorf("%s has no ratio", row.Name)
+		if min(row.Metrics[metricKept].Median, row.Metrics[metricAllocations].Median) <= 0 && (!httpLoads[i].onPostgres || postgresBin() != "") {
+			t.Errorf("%s has no ratio, or no allocations", row.Name)
 		}
 	}
 }

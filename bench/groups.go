@@ -159,7 +159,7 @@ func allGroups(o options) []group {
 				"cpu: of both groups. pause: the longest request. kept: the rate over that of one group. rss: at rest, before or after", wholeBatches(o.keys), responseBytes)},
 		{name: groupGateway, alone: gatewayRows(o), ours: true,
 			note: "hapax gateway with its own store or on PostgreSQL, 50 clients, responses of 1 KB. quiet: a bare httputil.ReverseProxy just before. " +
-				"kept: the rate over that. cpu: of the gateway and its store. beyond_syncs: p50 without the time of two syncs"},
+				"kept: the rate over that. cpu: of the gateway and its store. beyond_syncs: p50 without the time of two syncs. allocations: of the gateway's process"},
 		{name: groupInbox, alone: inboxRows(o), asked: true, ours: true,
 			note: fmt.Sprintf("hapax gateway with its own store or on PostgreSQL, 50 senders, events of %d bytes. quiet: the same route without inbox just before. "+
 				"kept: the rate over that. cpu: of the gateway and its store", eventBytes)},

@@ -62,9 +62,9 @@ func inboxRows(o options) []measurement {
 	}
 	withMarks := func(b *inboxRun) ([][]figures, error) { b.upgradeMarks = true; return delivered(b) }
 	return []measurement{
-		rows(accepted, "accepted, service down (goal: kept 1)"),
-		rows(alsoWider, "accepted and delivered (goal: kept 0.6)", "accepted and delivered, 64 at once"),
-		rows((*inboxRun).delay, "from the 200 to the delivery (goal: p50 10 ms)"),
+		rows(accepted, "accepted, service down"),
+		rows(alsoWider, "accepted and delivered", "accepted and delivered, 64 at once"),
+		rows((*inboxRun).delay, "from the 200 to the delivery"),
 		rows(onPostgres(accepted), "PostgreSQL: accepted, service down"),
 		rows(onPostgres(delivered), "PostgreSQL: accepted and delivered"),
 		rows(onPostgres(withMarks), "PostgreSQL: accepted and delivered, with marks"),

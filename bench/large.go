@@ -288,7 +288,7 @@ func (r *Report) largeTable() string {
 	if len(sizes.Rows) == 0 {
 		return "Not measured.\n"
 	}
-	lines := [][]string{slices.Concat([]string{"records" + r.releaseOf(groupLarge)}, sizes.servers(), []string{"growth"})}
+	lines := [][]string{slices.Concat([]string{"records" + r.originOf(groupLarge)}, sizes.servers(), []string{"growth"})}
 	for _, name := range largeLines {
 		cells, growth := []string{name}, "–"
 		rows := r.find(pageRow{group: groupLarge, name: name}).Rows

@@ -130,8 +130,9 @@ var pageTables = []pageTable{
 		{groupLeaderPort, "next write after SIGKILL", "next write after the leader is killed"},
 		{groupLeaderPort, "next write after SIGSTOP", "next write after the leader hangs"},
 	}},
-	{"gateway", []column{rateColumn, {metricKept, "× a bare proxy"}, cpuColumn, {metricBeyondSyncs, "ms beyond two syncs"}}, []pageRow{
+	{"gateway", []column{rateColumn, {metricKept, "× a bare proxy"}, cpuColumn, {metricAllocations, "allocations"}, {metricBeyondSyncs, "ms beyond two syncs"}}, []pageRow{
 		{groupGateway, "new requests", "new requests"},
+		{groupGateway, "new requests, beside two SETs", "new requests, 32 clients, beside a proxy with two `SET` commands"},
 		{groupGateway, "new requests of new callers", "new requests, each from a new caller"},
 		{groupGateway, "new requests, on PostgreSQL", "new requests, on PostgreSQL"},
 		{groupGateway, "replays", "replays"},
@@ -144,13 +145,13 @@ var pageTables = []pageTable{
 		{groupGateway, rowOpenStream, "memory of an open stream, KB"},
 	}},
 	{"inbox", []column{rateColumn, {metricKept, "× the route without an inbox"}, cpuColumn, {metricP50, "p50, ms"}}, []pageRow{
-		{groupInbox, "accepted, service down (goal: kept 1)", "accepted while the service is down"},
+		{groupInbox, "accepted, service down", "accepted while the service is down"},
 		{groupInbox, "PostgreSQL: accepted, service down", "accepted while the service is down, on PostgreSQL"},
-		{groupInbox, "accepted and delivered (goal: kept 0.6)", "accepted and delivered"},
+		{groupInbox, "accepted and delivered", "accepted and delivered"},
 		{groupInbox, "accepted and delivered, 64 at once", "the same with `concurrency: 64`"},
 		{groupInbox, "PostgreSQL: accepted and delivered", "accepted and delivered, on PostgreSQL"},
 		{groupInbox, "PostgreSQL: accepted and delivered, with marks", "the same with `upgrade-marks`"},
-		{groupInbox, "from the 200 to the delivery (goal: p50 10 ms)", "from the 200 to the delivery"},
+		{groupInbox, "from the 200 to the delivery", "from the 200 to the delivery"},
 	}},
 }
 
@@ -182,16 +183,18 @@ func (r *Report) find(w pageRow) (found Group) {
 	return found
 }
 
-// releaseOf returns " (v0.11)" or the like, for a heading or a label. It is empty if the group was not measured,
-// or if all groups have measured the same release.
-func (r *Report) releaseOf(group string) string {
+// originOf returns " (v0.11, AMD EPYC)" or the like, for a heading or a label. It is empty if the group was not measured.
+func (r *Report) originOf(group string) string {
 	for _, g := range r.Groups {
-		if g.Name == group && g.Release != r.release() {
-			return " (" + g.Release + ")"
+		if g.Name == group && g.Release != "" {
+			return " (" + g.Release + ", " + cpuDetails.ReplaceAllString(g.CPU, "") + ")"
 		}
 	}
 	return ""
 }
+
+// cpuDetails matches what a heading leaves out of a processor's name.
+var cpuDetails = regexp.MustCompile(`\((R|TM)\)| (Processor|CPU)\b.*`)
 
 // better tells whether a is a better figure than b.
 func better(metric string, a, b float64) bool {
@@ -236,8 +239,8 @@ func (t pageTable) ratios(r *Report) (all []column) {
 
 // render has a line for every row, also for one that the report lacks.
 func (t pageTable) render(r *Report) string {
-	release := r.releaseOf(t.rows[0].group)
-	head, ratios := []string{"load" + release}, t.ratios(r)
+	origin := r.originOf(t.rows[0].group)
+	head, ratios := []string{"load" + origin}, t.ratios(r)
 	for _, c := range t.columns {
 		head = append(head, c.heading)
 	}
@@ -260,7 +263,7 @@ func (t pageTable) render(r *Report) string {
 			continue
 		}
 		cells := []string{w.label}
-		if own := r.releaseOf(w.group); own != release {
+		if own := r.originOf(w.group); own != origin {
 			cells[0] += own
 		}
 		for _, c := range t.columns {
@@ -281,13 +284,13 @@ func (t pageTable) render(r *Report) string {
 }
 
 // inManual names the tables that go into the manual. All others go onto the benchmark's own page.
-var inManual = []string{"ordinary", "gateway", "streams", "inbox"}
+var inManual = []string{"gateway", "streams", "inbox"}
 
 // blocks returns the figures, by page and by the name of their mark.
 func (r *Report) blocks() map[string]map[string]string {
 	pages := map[string]map[string]string{
-		pageFile:   {"run": r.describe()},
-		tablesFile: {"replication-ratios": r.setUpRatioTable(), "large": r.largeTable()},
+		pageFile:   {},
+		tablesFile: {"run": r.describe(), "replication-ratios": r.setUpRatioTable(), "large": r.largeTable()},
 		sizingFile: {"sizes": r.sizeTable()},
 	}
 	for _, t := range pageTables {

@@ -37,20 +37,20 @@ func TestPageShowsTheResults(t *testing.T) {
 	}
 }
 
-func TestPageNamesTheReleaseOfARowOnlyIfTheyDiffer(t *testing.T) {
-	var r Report
+func TestPageNamesTheReleaseAndTheCPUOfEachRow(t *testing.T) {
+	r := Report{Machine: Machine{CPU: "Intel(R) Xeon(R) Processor @ 2.00GHz"}}
 	for group, version := range map[string]string{groupPlain: "0.9.0", groupScripts: "0.11.0-rc.1"} {
 		r.Servers = []ServerInfo{{hapax, "Hapax server v=" + version + " go=go1.26.8 linux/amd64"}}
 		r.begin(group, "")
 		r.Groups[len(r.Groups)-1].Rows = []Row{{Name: "a", Metrics: summarize([]figures{{metricRate: 100}})}}
 	}
 	table := pageTable{columns: []column{rateColumn}, rows: []pageRow{{groupPlain, "a", "old"}, {groupScripts, "a", "new"}}}
-	const want = "| load (v0.9) | per second |\n| --- | --- |\n| old | 100 |\n| new (v0.11) | 100 |\n"
+	const want = "| load (v0.9, Intel Xeon) | per second |\n| --- | --- |\n| old | 100 |\n| new (v0.11, Intel Xeon) | 100 |\n"
 	if got := table.render(&r); got != want {
 		t.Error(got)
 	}
 	r.Groups[0].Release, r.Groups[1].Release = "v0.12", "v0.12"
-	if got := table.render(&r); strings.Contains(got, "v0.") || !strings.Contains(r.describe(), "Hapax v0.12 built") {
+	if got := table.render(&r); strings.Count(got, "v0.") != 1 || !strings.Contains(r.describe(), "Hapax v0.12 built") {
 		t.Error(got, r.describe())
 	}
 }
@@ -123,7 +123,7 @@ func TestRunOfOneGroupKeepsTheOthers(t *testing.T) {
 
 func TestPageNamesNoCommit(t *testing.T) {
 	r := Report{Commit: "abc1234", Groups: []Group{{Commit: "abc5678"}}, Servers: []ServerInfo{{hapax, "Hapax server v=0.5.0-dev+abc1234 go=go1.26.8 linux/amd64"}}}
-	if got := r.describe(); strings.Contains(got, "abc") || !strings.Contains(got, "earlier run") || !strings.Contains(got, "go1.26.8") {
+	if got := r.describe(); strings.Contains(got, "abc") || !strings.Contains(got, "go1.26.8") {
 		t.Error(got)
 	}
 }
@@ -132,13 +132,6 @@ func TestComparedBuildKeepsItsVersion(t *testing.T) {
 	r := Report{Servers: []ServerInfo{{hapax, "Hapax server v=0.12.0 go=go1.26.8"}, {before, "Hapax server v=0.11.0 go=go1.26.8"}}}
 	r.begin(groupPlain, "")
 	if got := r.describe(); strings.Count(got, "0.12") != 1 || !strings.Contains(got, "0.11.0") {
-		t.Error(got)
-	}
-}
-
-func TestPageNamesTheCPUOfAnEarlierRun(t *testing.T) {
-	r := Report{Machine: Machine{CPU: "new"}, Groups: []Group{{Name: "A", CPU: "old"}, {Name: "B", CPU: "new"}}}
-	if got := r.describe(); !strings.Contains(got, "ran on old:\n  A.\n") || strings.Contains(got, "ran on new") {
 		t.Error(got)
 	}
 }

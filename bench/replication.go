@@ -177,7 +177,7 @@ var setUpRatioColumns = []column{{metricRate, "throughput"}, {metricP50, "p50"},
 
 // setUpRatioTable has the median of the runs' ratios in each cell, because the set-ups of one run follow each other.
 func (r *Report) setUpRatioTable() string {
-	lines := [][]string{{"load" + r.releaseOf(groupReplication), "ratio"}}
+	lines := [][]string{{"load" + r.originOf(groupReplication), "ratio"}}
 	for _, c := range setUpRatioColumns {
 		lines[0] = append(lines[0], c.heading)
 	}

@@ -108,6 +108,7 @@ const (
 	metricKept        = "kept"         // rate over the quiet rate
 	metricQuietRate   = "quiet_rate"   // of the load that the note of the group names
 	metricBeyondSyncs = "beyond_syncs" // latency without the time of the syncs
+	metricAllocations = "allocations"  // on Go's heap, per request
 	metricSeconds     = "seconds"
 	metricBytes       = "bytes"    // per key
 	metricRSS         = "rss"      // resident memory at the end
@@ -138,6 +139,7 @@ var metrics = []struct{ name, unit string }{
 	{metricElections, ""},
 	{metricKept, ""},
 	{metricBeyondSyncs, "ms"},
+	{metricAllocations, ""},
 	{metricQuietRate, "/s"},
 	{metricSeconds, "s"},
 	{metricBytes, "B"},

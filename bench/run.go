@@ -105,7 +105,7 @@ func (r *run) runAll() (failed error) {
 	if len(r.report.Groups) == 0 && failed == nil {
 		return fmt.Errorf("no row's group or name contains %q", r.only+r.again)
 	}
-	fmt.Fprintf(r.out, "\n- Commit %s.\n%s", r.report.Commit, r.report.describe())
+	fmt.Fprintf(r.out, "\n- Commit %s on %s, load average %s before the run.\n%s", r.report.Commit, r.report.Machine.CPU, r.report.Load, r.report.describe())
 	return failed
 }
 

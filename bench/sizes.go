@@ -91,7 +91,7 @@ func (o options) deliverTo(p *process, upgradeMarks bool) (events int, err error
 }
 
 func (r *Report) sizeTable() string {
-	lines := [][]string{{"completed record" + r.releaseOf(groupSizes), "bytes of memory", "1 GB holds"}}
+	lines := [][]string{{"completed record" + r.originOf(groupSizes), "bytes of memory", "1 GB holds"}}
 	for _, w := range sizeRows {
 		cells := []string{w.label, "not measured", "–"}
 		if rows := r.find(w).Rows; len(rows) > 0 {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	rowFirstByte  = "streams: first byte beyond pass and one sync, ms (goal: 1)"
-	rowOpenStream = "streams: memory of an open one, KB (goal: 128)"
+	rowFirstByte  = "streams: first byte beyond pass and one sync, ms"
+	rowOpenStream = "streams: memory of an open one, KB"
 
 	firstEventBytes, openStreamBytes = 256, 100 << 10
 )

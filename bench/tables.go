@@ -2,12 +2,10 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 )
 
 // markdown is a table whose first row is its heading.
@@ -124,13 +122,7 @@ func short(v float64) string {
 // describe says what was measured, and where. It names no commit, because it is a part of the manual.
 func (r *Report) describe() string {
 	m := r.Machine
-	earlier := ""
-	if slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Commit != r.Commit }) {
-		earlier = "\n  Some tables are from an earlier run."
-	}
-	text := fmt.Sprintf("- %s, %s keys, load average %s before the run. Short loads: %d repetitions of %g s.%s\n"+
-		"- %s, %d CPUs (%s), %.0f GB, Linux %s.\n", r.StartedAt.Format(time.DateOnly), short(float64(r.Keys)), r.Load,
-		r.Repetitions, r.Seconds, earlier, m.OS, m.CPUs, m.CPU, float64(m.MemoryBytes)/(1<<30), m.Kernel)
+	text := fmt.Sprintf("- %s, %d CPUs, %.0f GB, Linux %s.\n", m.OS, m.CPUs, float64(m.MemoryBytes)/(1<<30), m.Kernel)
 	var versions []string
 	for _, s := range r.Servers {
 		version, _, _ := strings.Cut(s.Version, " sha=")
@@ -140,25 +132,7 @@ func (r *Report) describe() string {
 		}
 		versions = append(versions, version)
 	}
-	return text + r.otherCPUs() + "- " + strings.Join(versions, ";\n  ") + ".\n"
-}
-
-// otherCPUs names the groups that an earlier run measured on another kind of CPU, whose absolute figures differ.
-func (r *Report) otherCPUs() (text string) {
-	groups := map[string][]string{}
-	for _, g := range r.Groups {
-		if g.CPU != r.Machine.CPU {
-			groups[g.CPU] = append(groups[g.CPU], g.Name)
-		}
-	}
-	for _, cpu := range slices.Sorted(maps.Keys(groups)) {
-		text += "  These groups ran on " + cpu + ":"
-		for line := range slices.Chunk(groups[cpu], 6) { // so many fit into a line of the page
-			text += "\n  " + strings.Join(line, ", ") + ","
-		}
-		text = strings.TrimSuffix(text, ",") + ".\n"
-	}
-	return text
+	return text + "- " + strings.Join(versions, ";\n  ") + ".\n"
 }
 
 // hapaxBuild is the beginning of Hapax's version, which can name a commit.
