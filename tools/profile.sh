@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes default.pgo, a CPU profile of the benchmarks. Go optimizes the server by it.
+# Writes default.pgo, a CPU profile of the benchmarks. Go optimizes the server and the gateway by it.
 # go install looks for it only beside the main package, and a module has no symbolic links. So each program has
 # a copy. Go's cache knows a profile by its content, so both programs share their compiled packages.
 set -euo pipefail
@@ -13,6 +13,7 @@ export PROFILES
 trap 'rm -rf "$PROFILES"' EXIT
 server=$PROFILES/hapax-server
 go build -trimpath -pgo=off -tags profile -o "$server" ./cmd/server
+go build -trimpath -pgo=off -tags profile -o "$PROFILES/hapax" ./cmd/hapax
 go -C bench build -o "$PROFILES/bench" .
 run() { "$PROFILES/bench" -hapax "$server" -before "$server" -reps 1 -runs 1 -keys "${3:-200000}" -only "$1" -seconds "$2" >/dev/null; }
 run 'Lasting loads: IDEM P16' 0.5 150000
@@ -26,6 +27,8 @@ run Scripts 1
 run 'return 1' 3
 run 'lock release' 4
 run Import 1
+run 'Gateway: new requests of new callers' 0.15
+run 'Gateway: requests that pass' 0.05
 # If pprof looks up the symbols again, it drops the first line of each function, and Go refuses the profile.
 find "$PROFILES" -name '*.prof' -size +0 -exec go tool pprof -symbolize=none -proto -output "$PROFILES/merged" {} +
 go tool preprofile -i "$PROFILES/merged" -o /dev/null

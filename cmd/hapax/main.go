@@ -20,6 +20,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 	"github.com/hapaxkv/hapax/internal/base/coredump"
+	"github.com/hapaxkv/hapax/internal/base/profiling"
 	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/program"
 	"github.com/hapaxkv/hapax/internal/tool/subcommand"
@@ -57,7 +58,7 @@ func main() {
 	logging.Disable() // go-redis would print each failed try; the commands report the final error
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the program at once
-	os.Exit(execute(ctx, newRoot()))
+	profiling.Exit(execute(ctx, newRoot()))
 }
 
 func newRoot() *cobra.Command {

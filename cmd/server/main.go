@@ -13,15 +13,11 @@
 package main
 
 import (
-	"os"
-
+	"github.com/hapaxkv/hapax/internal/base/profiling"
 	"github.com/hapaxkv/hapax/internal/program"
 )
 
 // version replaces release.Version if the linker sets it, as for make VERSION=….
 var version string
 
-// exit is replaced by profile.go.
-var exit = os.Exit
-
-func main() { exit(program.Main(version)) }
+func main() { profiling.Exit(program.Main(version)) }

@@ -1,6 +1,6 @@
 //go:build profile
 
-package main
+package profiling
 
 import (
 	"log"
@@ -17,7 +17,7 @@ func init() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	exit = func(code int) {
+	Exit = func(code int) {
 		pprof.StopCPUProfile()
 		os.Exit(code)
 	}
