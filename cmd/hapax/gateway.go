@@ -38,6 +38,10 @@ const gatewayExamples = `  hapax gateway --upstream http://127.0.0.1:3000 --scop
   hapax gateway --upstream http://127.0.0.1:3000 --webhook stripe --secret-env STRIPE_SECRET --inbox
   hapax gateway --config gateway.yaml`
 
+// replacedScopeWarning is no error, because a wrapper may override a flag on purpose.
+const replacedScopeWarning = "--scope is given more than once, and only the last one counts. " +
+	"Users who differ only in an earlier one can get each other's responses. To combine two claims, write --scope jwt:sub,org_id"
+
 func gatewayCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "gateway", Short: "Make the requests to an HTTP service take effect once",
@@ -52,8 +56,9 @@ func gatewayCommand() *cobra.Command {
 	where := addStoreFlags(cmd)
 	flags.AddFlagSet(cmd.PersistentFlags())
 	cmd.SetUsageFunc(printGatewayUsage)
+	replaced := map[string]bool{}
 	for _, s := range settings.Flags() {
-		flag := flags.VarPF(settingFlag{s, in.Flags}, s.Name, "", s.Help)
+		flag := flags.VarPF(settingFlag{s, in.Flags, replaced}, s.Name, "", s.Help)
 		if s.Switch {
 			flag.NoOptDefVal = "true"
 		}
@@ -79,6 +84,9 @@ func gatewayCommand() *cobra.Command {
 		config, err := settings.Read(in)
 		if err != nil {
 			return exitError{exitUsage, err}
+		}
+		if replaced["scope"] {
+			config.Warnings = append(config.Warnings, replacedScopeWarning)
 		}
 		if *onlyHealth {
 			return checkGatewayHealth(cmd.Context(), config, cmd.OutOrStdout())
@@ -135,7 +143,8 @@ func printGatewayUsage(cmd *cobra.Command) error {
 // settingFlag collects the texts of a flag. Package settings parses them.
 type settingFlag struct {
 	settings.Setting
-	given map[string][]string
+	given    map[string][]string
+	replaced map[string]bool // a later flag had another value
 }
 
 func (f settingFlag) String() string { return f.Default }
@@ -148,10 +157,14 @@ func (f settingFlag) Type() string {
 }
 
 func (f settingFlag) Set(text string) error {
+	earlier := f.given[f.Name]
 	if f.List {
-		f.given[f.Name] = append(f.given[f.Name], text)
-	} else {
-		f.given[f.Name] = []string{text}
+		f.given[f.Name] = append(earlier, text)
+		return nil
 	}
+	if earlier != nil && earlier[0] != text {
+		f.replaced[f.Name] = true
+	}
+	f.given[f.Name] = []string{text}
 	return nil
 }

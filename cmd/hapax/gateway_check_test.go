@@ -31,3 +31,19 @@ func TestCheckConfigWarnsOfAStoreThatHoldsNoRecord(t *testing.T) {
 	const config = "max-store-memory: 17\n" + `routes: [{upstream: "http://127.0.0.1:3000", scope: shared}]`
 	require.Regexp(t, `^warning: .*gateway.yaml:1: max-store-memory is only 17 bytes.*\nthe configuration is valid\n$`, checkConfig(t, config))
 }
+
+func TestCheckConfigWarnsOfAScopeThatReplacesAnother(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--scope header:User --scope header:Org":            `^warning: --scope is given more than once.*jwt:sub,org_id\nthe configuration is valid\n$`,
+		"--scope header:User --scope header:User":           `^the configuration is valid\n$`,
+		"--scope header:User --retention 1h --retention 2h": `^the configuration is valid\n$`,
+	} {
+		var out strings.Builder
+		root := newRoot()
+		root.SetArgs(strings.Fields("gateway --check-config --upstream http://127.0.0.1:3000 " + flags))
+		root.SetOut(&out)
+		root.SetErr(&out)
+		require.Zero(t, execute(t.Context(), root))
+		require.Regexp(t, want, out.String())
+	}
+}

@@ -119,8 +119,10 @@ func (q *Request) locate(f Field) (at location, err error) {
 		return location{json: text, path: f.Name}, err
 	case InForm:
 		entries, err = q.form()
-	default:
+	case InQuery:
 		entries, err = parsePairs(q.request.URL.RawQuery)
+	default: // a digest is no field of the request
+		return at, ErrMissing
 	}
 	if err != nil {
 		return at, err

@@ -10,7 +10,8 @@ import (
 
 // isNavigation reports whether a browser shows the response as a page, as it does for a form or a link.
 func isNavigation(h http.Header) bool {
-	if mode := h.Get("Sec-Fetch-Mode"); mode != "" {
+	// Firefox sends same-origin for a navigation that a service worker passes on. A script can choose that mode too.
+	if mode := h.Get("Sec-Fetch-Mode"); mode != "" && mode != "same-origin" {
 		return mode == "navigate"
 	}
 	// A browser accepts this for a page. Scripts that fetch HTML, such as Turbo and Inertia, write a space after the comma.

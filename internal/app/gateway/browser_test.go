@@ -76,6 +76,8 @@ func TestANavigationGetsTheErrorPage(t *testing.T) {
 	}
 	g.pay("k").is(t, 409, `"type"`)
 	g.pay("k", "Sec-Fetch-Mode: cors", acceptsPage).is(t, 409, `"type"`)
+	g.pay("k", "Sec-Fetch-Mode: same-origin", acceptsPage).is(t, 409, "<p class=in-progress>") // Firefox behind a service worker
+	g.pay("k", "Sec-Fetch-Mode: same-origin", "Accept: */*").is(t, 409, `"type"`)
 	g.do("POST /api", "", navigates).is(t, 400, `"type"`)
 	release()
 	(<-first).is(t, 200, "late")

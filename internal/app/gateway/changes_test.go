@@ -61,6 +61,7 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		return g.do("POST /pay", `{"id":"k","other":"o","at":1}`, asJSON, "Host: shop", "Idempotency-Key: k", "Request-Id: r",
 			"User: ann", "Login: ann", "Tenant: acme", "Stripe-Account: acct_1")
 	}
+	payGzipped := func(g *running) answer { return g.callGzipped("k", gzipAt(1, "book"), ann) }
 	hook := func(g *running) answer {
 		return g.do("POST /pay", `{"id":"e"}`, append(signed("d", `{"id":"e"}`), "Host: shop")...)
 	}
@@ -110,6 +111,11 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		{"compare-except", shared, shared + ", compare-except: 'body:at'", pay, mismatches},
 		{"compare-except", shared + ", compare-except: 'body:at'", shared + ", mode: lease", pay, mismatches},
 		{"compare-except", shared, shared + ", compare-except: 'body:absent'", pay, mismatches.withStatus(201)},
+
+		{"key-from", perUser, byDigest, pay, getsAnotherID},
+		{"compare-headers", byDigest, byDigest + ", compare-headers: Tenant", pay, runsAgain},
+		{"compare-except", byDigest, byDigest + ", compare-except: 'body:at'", pay, runsAgain},
+		{"grpc-rules", byDigest, byDigest + ", grpc-rules: true", payGzipped, runsAgain},
 
 		{"mode", shared, shared + ", mode: lease", pay, keepsItsMode},
 		{"mode", shared + ", mode: lease", shared, pay, keepsItsMode},

@@ -63,7 +63,7 @@ func (x *exchange) fail(err error) {
 func (x *exchange) render(p httpop.Problem) {
 	profile := httpop.IETF
 	if rt := x.route; rt != nil && rt.Scope != "" {
-		profile, p = rt.Profile, p.ForHeader(rt.keyName())
+		profile, p = rt.Profile, rt.reword(p)
 	}
 	s := profile.Render(p)
 	status, h := s.Status, x.response.Header()

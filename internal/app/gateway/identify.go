@@ -37,9 +37,10 @@ func (x *exchange) findCaller() (err error) {
 // refuseCaller returns the answer to a request whose caller is not known.
 func (x *exchange) refuseCaller(err error) error {
 	rt := x.route
-	// A client cannot answer a challenge if a proxy in front names the caller.
+	// A client cannot answer a challenge if a proxy in front names the caller, or a cookie does. An auth service sends its own.
 	header := cmp.Or(rt.CallerHeader, "Authorization")
-	missing := strings.Join(x.request.Header[header], "") == "" && secretHeader.MatchString(header) && !strings.HasPrefix(rt.Scope, "auth:")
+	readsHeader := !strings.HasPrefix(rt.Scope, "auth:") && !strings.HasPrefix(rt.Scope, "cookie:")
+	missing := readsHeader && strings.Join(x.request.Header[header], "") == "" && secretHeader.MatchString(header)
 	p := problemNoCaller
 	switch {
 	case errors.Is(err, caller.ErrUnavailable):

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/fields"
 	"github.com/hapaxkv/hapax/internal/app/gateway/gziptime"
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
@@ -23,6 +24,20 @@ func (rt *route) keyRule() fields.KeyRule {
 // isKeyHeader takes a canonical name.
 func (rt *route) isKeyHeader(name string) bool {
 	return name == rt.KeyHeader || slices.Contains(rt.KeyFrom, fields.Field{Place: fields.InHeader, Name: name})
+}
+
+// digestInLabels stands for the key with key-from: digest. The fingerprint would tell an operator nothing.
+const digestInLabels = "digest"
+
+// keyAsContent rewords the advice in errors for a client that sends no key.
+var keyAsContent = strings.NewReplacer("the same key", "the same content", "a new key", "other content")
+
+// reword returns p in the words that fit the keys of the route.
+func (rt *route) reword(p httpop.Problem) httpop.Problem {
+	if rt.ByDigest() {
+		return p.ForHeader("content").With(keyAsContent.Replace(p.Detail))
+	}
+	return p.ForHeader(rt.keyName())
 }
 
 // keyName returns what errors call the key.
@@ -57,6 +72,10 @@ func (x *exchange) findKey() (err error) {
 	if rt.KeyFrom == nil {
 		x.key, err = rt.Profile.ParseKey(x.request.Header[rt.KeyHeader])
 		return err
+	}
+	if rt.ByDigest() { // no earlier release has stored a digest, so none needs the strict reading
+		x.key, x.reading = digestInLabels, fields.Lenient
+		return nil
 	}
 	defer takeParser(x.body)()
 	x.key, x.reading, err = rt.keyRule().Key(x.request, x.body)
@@ -120,6 +139,9 @@ func (x *exchange) nameOperation() error {
 			x.claim.FormerFingerprint = x.claim.Fingerprint
 			x.claim.Fingerprint = rt.service.NameOf(compared, x.caller, x.key, zeroed).Fingerprint
 		}
+	}
+	if fingerprint := x.claim.Fingerprint; rt.ByDigest() { // the record at this id can have no former fingerprint
+		x.claim.Name = httpop.Name{ID: digest.OfContent(x.caller, fingerprint), Fingerprint: fingerprint}
 	}
 	if rt.quota != nil {
 		rt.quota.charge(&x.claim, x.caller, &x.prepaid)

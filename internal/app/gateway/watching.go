@@ -29,9 +29,12 @@ func (g *generation) watchRoute(rt *route) {
 	rt.plain.Transport = rt.watch.Transport(rt.plain.Transport, func(out *http.Request) string { return rt.site(exchangeOf(out).request) })
 }
 
-// keyHeaders returns Idempotency-Key, and each other header in which a route with a scope reads a key.
+// wellKnownKeyHeaders are the canonical names of the headers in which SDKs send keys without being asked.
+var wellKnownKeyHeaders = []string{httpop.KeyHeader, "Paypal-Request-Id", "X-Idempotency-Key", "X-Parse-Request-Id"}
+
+// keyHeaders returns the well-known headers, and each other header in which a route with a scope reads a key.
 func keyHeaders(routes []*settings.Route) []string {
-	names := []string{httpop.KeyHeader}
+	names := slices.Clone(wellKnownKeyHeaders)
 	for _, r := range routes {
 		if r.Scope == "" {
 			continue

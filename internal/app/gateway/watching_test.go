@@ -373,6 +373,34 @@ func TestAKeyThatNoRouteProtects(t *testing.T) {
 	require.NotRegexp(t, "8e03978e|payout-may|shared", lines)
 }
 
+func TestTheWatchKnowsTheKeyHeadersOfSDKs(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), "routes: [{upstream: UPSTREAM, pass: true}, {upstream: UPSTREAM, path: /bills, scope: shared, optional: true}]")
+	for i, header := range []string{"Idempotency-Key", "X-Idempotency-Key", "Paypal-Request-Id", "X-Parse-Request-Id"} {
+		for _, path := range []string{"/" + header, "/bills", "/bills"} {
+			if header != "Idempotency-Key" || path != "/bills" {
+				g.do("POST "+path, "", header+": "+uuid(i)).is(t, 201, "")
+			}
+		}
+		require.Regexp(t, `No route protects.* path=/`+header+` .*key_header=`+header+`\n`, strings.Join(g.watchLines(), ""))
+	}
+	require.Equal(t, "unprotected /bills: 3", g.missed())
+	require.Regexp(t, `cause=unprotected route=/bills .*key_header=X-Parse-Request-Id\n`, strings.Join(g.watchLines(), ""))
+}
+
+func TestTheIDsOfObjectsDoNotUseUpTheWarningsOfOtherPaths(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), oneRoute("pass: true"))
+	for i := range 25 {
+		g.do(fmt.Sprint("POST /classes/Bill/", i), "", "Idempotency-Key: k").is(t, 201, "")
+	}
+	require.Len(t, g.watchLines(), 20)
+	for _, path := range []string{"/", "/functions/pay", strings.Repeat("/deep", 30)} {
+		g.do("POST "+path, "", "Idempotency-Key: k").is(t, 201, "")
+	}
+	require.Len(t, g.watchLines(), 23)
+}
+
 func TestAKeyThatItsRouteLetsPass(t *testing.T) {
 	t.Parallel()
 	g := start(t, newService(t, nil), `routes:

@@ -51,15 +51,19 @@ func (e Effect) Precaution() string {
 	return ". Clients of stuck operations are still retrying, so first follow docs/operating/missed-retries.md#change-a-scope-or-a-prefix"
 }
 
-// effectOf returns the effect of a changed entry of Place.Naming. That may be an entry of a later release.
-func effectOf(name, was, now string) Effect {
+// effectOf returns the effect of a changed entry of Place.Naming. That may be an entry of a later release. byDigest
+// says that the fingerprint names the record, before and after the change.
+func effectOf(name, was, now string, byDigest bool) Effect {
 	switch name {
 	case "mode":
 		if was == "strict" || now == "strict" {
 			return cannotRead
 		}
 		return keepsMode
-	case "compare-headers", "compare-except":
+	case "compare-headers", "compare-except", "grpc-rules":
+		if byDigest {
+			return runsAgain
+		}
 		return mayMismatch
 	case "prefix", "path", "id-scope":
 		return runsAgain

@@ -39,6 +39,8 @@ type Place struct {
 // Prefix is empty if the requests pass.
 func (p Place) Prefix() string { return p.Naming["prefix"] }
 
+func (p Place) byDigest() bool { return p.Naming["key-from"] == string(webhook.Digest) }
+
 // Fate says what has become of the protected requests of one earlier route.
 type Fate struct {
 	Heirs   []int    // the indexes of the routes that get some of them now, and find their records
@@ -105,6 +107,9 @@ func (p Place) refusesSenderOf(before Place) bool {
 
 // sendsKeyOf reports whether the webhooks of p have their id in the header or a field that the route keyed reads.
 func (p Place) sendsKeyOf(keyed Place) bool {
+	if keyed.byDigest() { // every request has a digest, but no webhook has a cookie
+		return !strings.HasPrefix(keyed.Naming["scope"], "cookie:")
+	}
 	selectors := strings.Split(cmp.Or(keyed.Naming["key-from"], keyed.Naming["key-header"]), "|")
 	return slices.ContainsFunc(selectors, func(selector string) bool {
 		return strings.Contains(strings.ToLower(p.Naming["id"]), strings.ToLower(selector))
@@ -170,7 +175,7 @@ func namingChange(at, before, after Place) Change {
 		}
 		if now != was {
 			differences = append(differences, fmt.Sprintf("%s '%s' in place of '%s'", name, now, was))
-			effect = max(effect, effectOf(name, was, now))
+			effect = max(effect, effectOf(name, was, now, before.byDigest() && after.byDigest()))
 		}
 	}
 	if differences == nil {

@@ -48,6 +48,12 @@ func (o Operation) ID() string {
 // AfterRedirect returns the id of the request that follows the redirect which is stored under id.
 func AfterRedirect(id string) string { return Of("hapax-httpidem-redirect-v1", id) }
 
+// OfContent returns the id of a request that has no key, and is named by its fingerprint. Its domain is its own, so no
+// key that a client sends can lead to this id.
+func OfContent(caller, fingerprint string) string {
+	return Of("hapax-gateway-content-v1", caller, fingerprint)
+}
+
 // DefaultPrefix begins the keys of operations, unless a service chooses another prefix.
 const DefaultPrefix = "httpidem:"
 

@@ -38,7 +38,9 @@ func (a *Attempt) settle(o Outcome) Outcome {
 	switch {
 	case o.Ending == operation.Finished:
 		result = rt.result(res, body, whole, a.Question)
-		httpop.NoteStatus(op, res.StatusCode)
+		if !rt.ByDigest() { // the request after a redirect has a digest of its own, so the redirect need not stay longer
+			httpop.NoteStatus(op, res.StatusCode)
+		}
 	case op.Mode == operation.Strict:
 		result = (&stored.Response{Status: res.StatusCode, Reason: why}).Encode()
 	}

@@ -25,29 +25,60 @@ func (r *Refusal) Unwrap() error { return r.error }
 // Ask sends the headers of each request to address with GET. An answer with 2xx names the caller in its
 // header answerHeader. 401 and 403 refuse the request.
 func (s *Services) Ask(address, answerHeader string) Func {
-	return func(r *http.Request) (string, error) {
-		question, err := http.NewRequestWithContext(r.Context(), http.MethodGet, address, nil)
-		if err != nil {
-			return "", fmt.Errorf("%w: %w", ErrUnavailable, withoutURL(err))
-		}
-		h := r.Header.Clone()
-		for _, name := range notForAuth {
-			delete(h, name)
-		}
-		h.Del(answerHeader) // some services send back the headers that they get
-		h.Set("X-Forwarded-Method", r.Method)
-		h.Set("X-Forwarded-Uri", r.URL.RequestURI())
-		h.Set("X-Original-Method", r.Method)
-		h.Set("X-Original-Uri", r.URL.RequestURI())
-		question.Header = h
-		answer, err := s.client.Do(question)
-		if err != nil {
-			return "", fmt.Errorf("%w: %w", ErrUnavailable, withoutURL(err))
-		}
-		defer answer.Body.Close()
-		_, _ = io.CopyN(io.Discard, answer.Body, 4<<10) // so that the connection can be used again
-		return callerIn(answer, answerHeader)
+	return authService{client: s.client, address: address, answerHeader: answerHeader, isApart: true}.ask
+}
+
+// AskUpstream is Ask for an address of the route's own service, which t connects to. The question has the same Host as
+// the request will have: the client's, unless rewriteHost is set.
+func AskUpstream(t http.RoundTripper, address, answerHeader string, rewriteHost bool) Func {
+	return authService{client: newClient(t), address: address, answerHeader: answerHeader, keepsHost: !rewriteHost}.ask
+}
+
+// authService names the caller of each request. No answer is cached.
+type authService struct {
+	client                *http.Client
+	address, answerHeader string
+	keepsHost             bool // the question has the client's Host
+	isApart               bool // it has a URL of its own, whose Host the service may get only in this question
+}
+
+func (a authService) ask(r *http.Request) (string, error) {
+	question, err := a.question(r)
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", ErrUnavailable, withoutURL(err))
 	}
+	answer, err := a.client.Do(question)
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", ErrUnavailable, withoutURL(err))
+	}
+	defer answer.Body.Close()
+	_, _ = io.CopyN(io.Discard, answer.Body, 4<<10) // so that the connection can be used again
+	name, err := callerIn(answer, a.answerHeader)
+	if answer.StatusCode == http.StatusBadRequest && a.isApart {
+		err = fmt.Errorf("%w. It may refuse the Host %s. Allow that name, as in Django's ALLOWED_HOSTS, or use scope: auth:/PATH", err, question.URL.Host)
+	}
+	return name, err
+}
+
+func (a authService) question(r *http.Request) (*http.Request, error) {
+	question, err := http.NewRequestWithContext(r.Context(), http.MethodGet, a.address, nil)
+	if err != nil {
+		return nil, err
+	}
+	if a.keepsHost {
+		question.Host = r.Host
+	}
+	h := r.Header.Clone()
+	for _, name := range notForAuth {
+		delete(h, name)
+	}
+	h.Del(a.answerHeader) // some services send back the headers that they get
+	h.Set("X-Forwarded-Method", r.Method)
+	h.Set("X-Forwarded-Uri", r.URL.RequestURI())
+	h.Set("X-Original-Method", r.Method)
+	h.Set("X-Original-Uri", r.URL.RequestURI())
+	question.Header = h
+	return question, nil
 }
 
 func callerIn(answer *http.Response, header string) (string, error) {

@@ -32,8 +32,13 @@ func Authorization(r *http.Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	sum := sha256.Sum256([]byte(value))
-	return hex.EncodeToString(sum[:]), nil
+	return digestOf(value), nil
+}
+
+// digestOf is a plain SHA-256, so that an operator can search by the credential.
+func digestOf(credential string) string {
+	sum := sha256.Sum256([]byte(credential))
+	return hex.EncodeToString(sum[:])
 }
 
 // single refuses a repeated header, because the service may read another line than the gateway.
@@ -62,7 +67,9 @@ func NewServices() *Services { return NewServicesOn(http.DefaultTransport.(*http
 
 // NewServicesOn connects as t does.
 func NewServicesOn(t *http.Transport) *Services {
-	client := newClient(t.Clone())
+	t = t.Clone()
+	t.MaxIdleConnsPerHost = t.MaxIdleConns
+	client := newClient(t)
 	return &Services{client: client, keys: map[string]*keySet{}, now: time.Now, Certificates: newCertificates(client, time.Now)}
 }
 
@@ -70,8 +77,7 @@ func NewServicesOn(t *http.Transport) *Services {
 func (s *Services) CloseIdleConnections() { s.client.CloseIdleConnections() }
 
 // newClient follows no redirect: a login page must not count as an answer.
-func newClient(t *http.Transport) *http.Client {
-	t.MaxIdleConnsPerHost = t.MaxIdleConns
+func newClient(t http.RoundTripper) *http.Client {
 	return &http.Client{
 		Transport: observed{t}, Timeout: askTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -16,7 +16,14 @@ func WithObserver(ctx context.Context, o Observer) context.Context {
 }
 
 // observed calls the Observer in the context of a request.
-type observed struct{ *http.Transport }
+type observed struct{ next http.RoundTripper }
+
+// CloseIdleConnections is called by the method of http.Client with that name.
+func (t observed) CloseIdleConnections() {
+	if pool, ok := t.next.(*http.Transport); ok {
+		pool.CloseIdleConnections()
+	}
+}
 
 // RoundTrip implements http.RoundTripper.
 func (t observed) RoundTrip(r *http.Request) (res *http.Response, err error) {
@@ -25,5 +32,5 @@ func (t observed) RoundTrip(r *http.Request) (res *http.Response, err error) {
 		end := begin(r)
 		defer func() { end(res) }()
 	}
-	return t.Transport.RoundTrip(r)
+	return t.next.RoundTrip(r)
 }

@@ -112,6 +112,9 @@ func (rc *Reconciler) call(ctx context.Context, id string, seen operation.Record
 	defer res.Body.Close()
 	v.Detail = strings.TrimSpace(strconv.Itoa(res.StatusCode) + " " + http.StatusText(res.StatusCode))
 	if v.Kind, err = verdictIn(res, id); err != nil {
+		if res.StatusCode == http.StatusBadRequest {
+			err = fmt.Errorf("%w. The service may refuse the Host %s. Allow that name, as in Django's ALLOWED_HOSTS", err, r.URL.Host)
+		}
 		return v, fmt.Errorf("%s, %w", v.Detail, err)
 	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, int64(rc.MaxResponseBytes)+1))

@@ -19,8 +19,8 @@ func requestFields(text, forms string, places ...webhook.Place) (webhook.Source,
 }
 
 func keyFields(text string) (webhook.Source, error) {
-	source, err := requestFields(text, "body:FIELD, form:FIELD, query:NAME or header:NAME, such as body:requestId",
-		webhook.InBody, webhook.InForm, webhook.InQuery, webhook.InHeader)
+	source, err := requestFields(text, "body:FIELD, form:FIELD, query:NAME, header:NAME or digest, such as body:requestId",
+		webhook.InBody, webhook.InForm, webhook.InQuery, webhook.InHeader, webhook.Digest)
 	for i, f := range source {
 		if f.Place == webhook.InHeader && err == nil {
 			source[i].Name, err = headerName(f.Name)

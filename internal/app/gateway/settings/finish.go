@@ -2,12 +2,10 @@ package settings
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
@@ -92,33 +90,9 @@ func (r *Route) kind() (_ kind, name string) {
 }
 
 func (r *Route) finishKeys(s *section) {
-	how, detail, _ := strings.Cut(r.Scope, ":")
-	switch how {
-	case "header":
-		r.Caller, r.CallerHeader = caller.Header(detail), http.CanonicalHeaderKey(detail)
-	case "authorization":
-		r.Caller = caller.Authorization
-	case "auth":
-		r.Caller = s.callers.Ask(detail, r.authHeader)
-	case "jwt":
-		r.tokens.Claim = detail
-		r.Caller = s.callers.JWT(r.tokens)
-	}
-	if r.CallerHeader == "Authorization" || r.CallerHeader == "Cookie" {
-		s.fail("scope", "would put credentials into the store, where operators can read them. Use authorization, jwt:CLAIM or auth:URL")
-	}
-	for _, name := range []string{"jwks", "issuer", "audience"} {
-		if how == "jwt" && !s.has(name) {
-			s.fail(name, "is missing. The scope jwt needs jwks, issuer and audience")
-		} else if how != "jwt" && s.has(name) {
-			s.fail(name, "needs the scope jwt:CLAIM")
-		}
-	}
-	if how != "jwt" && s.has("clock-skew") {
-		s.fail("clock-skew", "needs the scope jwt:CLAIM")
-	}
-	if how != "auth" && s.has("auth-header") {
-		s.fail("auth-header", "needs the scope auth:URL")
+	r.finishScope(s)
+	if r.ByDigest() {
+		r.finishDigest(s)
 	}
 	if slices.ContainsFunc(r.Methods, func(m string) bool { return slices.Contains([]string{"GET", "HEAD", "OPTIONS", "TRACE"}, m) }) {
 		s.fail("methods", "must change something, such as POST, PUT, PATCH and DELETE")

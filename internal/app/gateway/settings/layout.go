@@ -108,5 +108,8 @@ func (r *Route) naming() map[string]string {
 	if r.CompareExcept != nil {
 		naming["compare-except"] = webhook.Source(r.CompareExcept).String()
 	}
+	if r.ByDigest() && r.GRPCRules { // a key finds its record with either fingerprint of a gzipped body, but a digest does not
+		naming["grpc-rules"] = "true"
+	}
 	return naming
 }

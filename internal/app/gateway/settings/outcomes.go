@@ -46,8 +46,9 @@ func (r *Route) finishOutcomes(s *section) {
 	if i := slices.IndexFunc(r.UnknownOn, func(status int) bool { return slices.Contains(r.NothingDoneOn, status) }); i >= 0 {
 		s.fail("unknown-on", "has %d, and so has nothing-done-on. Remove it from one of them", r.UnknownOn[i])
 	}
-	// After a 409, Twilio would end a call, and OpenAI's SDKs would give up long before a stream ends.
-	if !s.has("wait") && (r.Stream || r.Webhook != nil && r.Webhook.Schemes[0].Replay) {
+	// After a 409, Twilio would end a call, and OpenAI's SDKs would give up long before a stream ends. A browser,
+	// whose requests have only a digest, shows only the answer to the second click.
+	if !s.has("wait") && (r.Stream || r.ByDigest() || r.Webhook != nil && r.Webhook.Schemes[0].Replay) {
 		r.Wait = r.Timeout
 	}
 	switch to := r.Reconciler.URL; {

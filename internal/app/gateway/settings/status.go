@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"reflect"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/routing"
@@ -50,6 +49,5 @@ func (g *Gateway) checkStatusPath(r *Route, sections map[*Route]*section) {
 
 // findsRecordsOf reports whether the same credentials and key lead to the same record on both routes.
 func (r *Route) findsRecordsOf(other *Route) bool {
-	sameCaller := r.Scope == other.Scope && r.authHeader == other.authHeader && reflect.DeepEqual(r.tokens, other.tokens)
-	return sameCaller && r.Prefix == other.Prefix && r.Mode == other.Mode && r.Profile == other.Profile
+	return r.hasCallersOf(other) && r.Prefix == other.Prefix && r.Mode == other.Mode && r.Profile == other.Profile
 }

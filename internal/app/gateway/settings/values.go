@@ -250,22 +250,6 @@ func host(field *string) value {
 	})
 }
 
-func scope(field *string) value {
-	return one(field, func(s string) (_ string, err error) {
-		switch how, detail, _ := strings.Cut(s, ":"); {
-		case how == "header":
-			_, err = headerName(detail)
-		case how == "auth":
-			_, err = parseURL(detail, "http", "https")
-		case how == "jwt" && detail != "":
-			_, err = plainText(detail)
-		default:
-			err = must(s == "authorization" || s == "shared", "header:NAME, jwt:CLAIM, auth:URL or authorization")
-		}
-		return s, err
-	})
-}
-
 func headerName(s string) (string, error) {
 	if strings.EqualFold(s, "Host") {
 		return "", errors.New("cannot use the header Host. Give each host its own route and prefix")

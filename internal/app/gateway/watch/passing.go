@@ -25,7 +25,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Method != http.MethodPost && r.Method != http.MethodPatch {
 		return t.next.RoundTrip(r)
 	}
-	key, random := t.route.keyOf(r.Header)
+	header, key, random := t.route.keyOf(r.Header)
 	if key == "" {
 		return t.next.RoundTrip(r)
 	}
@@ -40,10 +40,10 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	res, err := t.next.RoundTrip(out)
 	accepted := err == nil && isAccepted(res)
 	if random && (accepted || err != nil && sent.Load()) {
-		t.route.passed(r, t.site(r), key, arrived)
+		t.route.passed(r, t.site(r), header, key, arrived)
 	}
 	if accepted && !t.route.Protects(r.Method) {
-		t.route.warnOfPath(r)
+		t.route.warnOfPath(r, header)
 	}
 	return res, err
 }
@@ -58,36 +58,44 @@ func isAccepted(res *http.Response) bool {
 	return res.StatusCode >= http.StatusOK && res.StatusCode < http.StatusBadRequest && (code == "" || code == "0")
 }
 
-// keyOf returns the first random key in h, or else any key, or "".
-func (rt *Route) keyOf(h http.Header) (key string, random bool) {
+// keyOf returns the first random key in h, or else any key, or "". It also returns the name of that key's header.
+func (rt *Route) keyOf(h http.Header) (header, key string, random bool) {
 	for _, name := range rt.KeyHeaders {
 		for _, value := range h[name] {
 			if value = strings.Trim(value, `"`); IsRandom(value) {
-				return value, true
+				return name, value, true
 			} else if value != "" {
-				key = value
+				header, key = name, value
 			}
 		}
 	}
-	return key, false
+	return header, key, false
 }
 
 // passed looks for an earlier request with this random key, and remembers this one.
-func (rt *Route) passed(r *http.Request, site, key string, arrived time.Time) {
+func (rt *Route) passed(r *http.Request, site, header, key string, arrived time.Time) {
 	path := r.URL.EscapedPath()
 	e := entry{tag: rt.watch.hash("passed", key, r.Method, site, path), arrivedNano: arrived.UnixNano()}
 	if found := rt.watch.table.swap(e, true); found.same.tag != 0 {
-		rt.report(Unprotected, r.Method, path, found.same, e)
+		rt.report(Unprotected, r.Method, path, found.same, e, "key_header", header)
 	}
 }
 
 // warnOfPath warns once for each path, because one harmless POST would use up a single warning.
-func (rt *Route) warnOfPath(r *http.Request) {
-	if path := r.URL.EscapedPath(); rt.warnedPaths.add(rt.watch.hash(path)) {
+func (rt *Route) warnOfPath(r *http.Request, header string) {
+	if path := r.URL.EscapedPath(); rt.warnedPaths.atDepthOf(path).add(rt.watch.hash(path)) {
 		rt.watch.log.Warn("No route protects this "+r.Method+", although it has a key, so its retry reaches the service again. "+
 			"Give its path a route with a scope, whose methods include "+r.Method+". If that is not needed, set watch-retries: false",
-			"route", rt.Name, "method", r.Method, "path", path, "see", Runbook+"#"+string(Unprotected))
+			"route", rt.Name, "method", r.Method, "path", path, "see", Runbook+"#"+string(Unprotected), "key_header", header)
 	}
+}
+
+// pathSets has a set for each number of segments, so that the ids in /orders/{id} cannot use up the warning for /refunds.
+// Longer paths share the last set.
+type pathSets [10]pathSet
+
+func (s *pathSets) atDepthOf(path string) *pathSet {
+	return &s[min(strings.Count(strings.TrimPrefix(path, "/"), "/"), len(s)-1)]
 }
 
 // pathSet has the hashes of up to 20 paths.

@@ -57,7 +57,7 @@ type Route struct {
 	Settings
 
 	credentialsWarning warning.Once
-	warnedPaths        pathSet
+	warnedPaths        pathSets
 }
 
 // Settings is what the watch must know of a route.
@@ -67,7 +67,7 @@ type Settings struct {
 	Retention time.Duration
 	// ByAuthorization says that the caller is the whole header Authorization.
 	ByAuthorization bool
-	// KeyHeaders has the canonical name of each header in which any route of the gateway reads a key.
+	// KeyHeaders has the canonical name of each header in which the watch looks for a key.
 	KeyHeaders []string
 	// Protects reports whether the route is meant to protect this method. It may still pass a request without its key.
 	Protects func(method string) bool
@@ -88,8 +88,8 @@ func (w *Watch) hash(parts ...string) (sum uint64) {
 	return sum | 1 // 0 marks a free place
 }
 
-// report counts a missed retry, and logs it unless too many have just been logged.
-func (rt *Route) report(cause Cause, method, path string, first, second entry) {
+// report counts a missed retry, and logs it unless too many have just been logged. The line ends with more.
+func (rt *Route) report(cause Cause, method, path string, first, second entry, more ...any) {
 	w := rt.watch
 	w.count(rt.Name, cause)
 	if !w.lines.allows(time.Now()) {
@@ -102,7 +102,8 @@ func (rt *Route) report(cause Cause, method, path string, first, second entry) {
 	if cause != Unprotected {
 		line = append(line, "first_operation", first.id.String(), "second_operation", second.id.String())
 	}
-	w.log.Warn(messages[cause], append(line, "see", Runbook+"#"+string(cause))...)
+	line = append(line, "see", Runbook+"#"+string(cause))
+	w.log.Warn(messages[cause], append(line, more...)...)
 }
 
 const maxLinesPerSecond = 10

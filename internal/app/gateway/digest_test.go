@@ -1,0 +1,232 @@
+package gateway
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/ops"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+)
+
+const (
+	byDigest = perUser + ", key-from: digest, retention: 1h"
+	byCookie = "scope: 'cookie:sid', key-from: digest, retention: 1h"
+)
+
+func (g *running) operationsOf(caller string) []ops.Operation {
+	g.t.Helper()
+	found, err := ops.FindCaller(g.t.Context(), hapaxstore.New(g.store).Operations(), ops.Query{Caller: caller}, func(ops.Progress) {})
+	require.NoError(g.t, err)
+	return found.Operations
+}
+
+func TestTheSameRequestOfTheSameCallerIsARetry(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), oneRoute(byDigest+", compare-headers: Idempotency-Key, compare-except: ['form:csrf', 'query:t']"))
+	g.do("POST /say", "text=hi&csrf=1", ann).is(t, 201, "run 1")
+	retry := g.do("POST /say?t=2", "text=hi&csrf=2", ann, "User-Agent: other").is(t, 201, "run 1")
+	require.Equal(t, "true", retry.header.Get("Idempotency-Replayed"))
+	for i, other := range [][]string{
+		{"POST /say", "text=hi", bob},
+		{"POST /say", "text=ho", ann},
+		{"POST /say/more", "text=hi", ann},
+		{"POST /say?to=all", "text=hi", ann},
+		{"PATCH /say", "text=hi", ann},
+		{"POST /say", "text=hi", ann, "Host: other.example"},
+		{"POST /say", "text=hi", ann, "Idempotency-Key: 1"},
+		{"POST /say", "text=hi", ann, "Idempotency-Key: 2"},
+		{"POST /say", "", ann},
+	} {
+		for range 2 {
+			require.Equal(t, fmt.Sprint("run ", i+2), g.do(other[0], other[1], other[2:]...).body, other)
+		}
+	}
+	g.do("PUT /say?=k", "text=hi", ann).is(t, 201, "run 11")
+	g.requireNothingMissed()
+	require.NotContains(t, g.out.String(), "level=WARN")
+	require.Equal(t, "bob POST /say digest", g.operationsOf("bob")[0].Label)
+}
+
+func TestADigestIgnoresTheFormOfTheBody(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), oneRoute(byDigest+", grpc-rules: true, compare-except: 'form:csrf'"))
+	g.do("POST /", `{"a":1,"b":2}`, ann, asJSON).is(t, 201, "run 1")
+	g.do("POST /", `{"b": 2, "a": 1}`, ann, asJSON).is(t, 201, "run 1")
+	for _, boundary := range []string{"first", "second"} {
+		const form = "--B\r\nContent-Disposition: form-data; name=\"csrf\"\r\n\r\nof B\r\n" +
+			"--B\r\nContent-Disposition: form-data; name=\"text\"\r\n\r\nhi\r\n--B--\r\n"
+		g.do("POST /", strings.ReplaceAll(form, "B", boundary), ann, "Content-Type: multipart/form-data; boundary="+boundary).is(t, 201, "run 2")
+	}
+	for _, timeSec := range []int64{1, 2, 0} {
+		g.callGzipped("k", gzipAt(timeSec, "book"), ann).is(t, 201, "run 3")
+	}
+	g.callGzipped("k", gzipAt(1, "pen"), ann).is(t, 201, "run 4")
+}
+
+func TestNoKeyNamesTheRecordOfADigest(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	g := start(t, s, `routes:
+  - {upstream: UPSTREAM, path: /say, `+byDigest+`}
+  - {upstream: UPSTREAM, path: /pay, status-path: /ops, `+perUser+`}`)
+	g.do("POST /say", "hi", ann).is(t, 201, "run 1")
+	id := s.last.Load().Header.Get(operationHeader)
+	fingerprint := g.firstRoute().service.NameOf(httptest.NewRequest(http.MethodPost, g.url+"/say", nil), "ann", "", []byte("hi")).Fingerprint
+	require.Equal(t, digest.Of("hapax-gateway-content-v1", "ann", fingerprint), id, "the id is a stored format")
+	for _, key := range []string{"digest", id, fingerprint, "\x00" + fingerprint} {
+		g.do("GET /ops/"+url.PathEscape(key), "", ann).is(t, 404, "no-record")
+	}
+	for i, key := range []string{"digest", id, fingerprint} {
+		g.pay(key, ann).is(t, 201, fmt.Sprint("run ", i+2))
+	}
+	g.do("POST /say", "hi", ann).is(t, 201, "run 1")
+}
+
+func TestTheSecondClickWaitsForTheFirst(t *testing.T) {
+	t.Parallel()
+	s, arrived, release := held(t)
+	g := start(t, s, oneRoute(byDigest+", timeout: 10m"))
+	click := func() answer { return g.do("POST /say", "hi", ann) }
+	first := g.inBackground(click)
+	<-arrived
+	second := g.inBackground(click)
+	until(t, func() bool { return g.operations.taken.Load() == 2 })
+	release()
+	(<-first).is(t, 200, "late")
+	(<-second).is(t, 200, "late")
+	require.EqualValues(t, 1, s.runs.Load())
+}
+
+func TestErrorsCallADigestTheContent(t *testing.T) {
+	t.Parallel()
+	s, arrived, release := held(t)
+	g := start(t, s, oneRoute(byDigest+", wait: 0s"))
+	first := g.inBackground(func() answer { return g.do("POST /say", "hi", ann) })
+	<-arrived
+	g.do("POST /say", "hi", ann).is(t, 409, "A request with this content is in progress")
+	release()
+	<-first
+
+	g = start(t, obeying(t, nil), oneRoute(byDigest))
+	g.do("POST /say", "hi", ann, "Say: unknown")
+	g.do("POST /say", "hi", ann).is(t, 409, "Do not try again with other content")
+}
+
+func TestARepeatRunsAfterTheRetention(t *testing.T) {
+	t.Parallel()
+	s := obeying(t, nil)
+	for status, keptFor := range map[string]time.Duration{
+		"Status: 201":  time.Minute,
+		"Status: 307":  time.Minute, // with a key, a redirect stays as long as an unknown outcome
+		"Say: unknown": time.Hour,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := startInBubble(t, s, nil, oneRoute(perUser+", key-from: digest, retention: 1m, upstream-probe: false"))
+			before := s.runs.Load()
+			runsAfter := func(pause time.Duration) int64 {
+				time.Sleep(pause)
+				g.do("POST /say", "hi", ann, status, "Add: Connection: close")
+				return s.runs.Load() - before
+			}
+			require.EqualValues(t, 1, runsAfter(0), status)
+			first := s.last.Load().Header
+			require.EqualValues(t, 1, runsAfter(keptFor-10*time.Second), status)
+			require.EqualValues(t, 2, runsAfter(20*time.Second), status)
+			require.Equal(t, first[operationHeader], s.last.Load().Header[operationHeader])
+			require.NotEqual(t, first[fenceHeader], s.last.Load().Header[fenceHeader])
+			g.requireNothingMissed()
+		})
+	}
+}
+
+func TestARetryWithoutAKeyJoinsItsStream(t *testing.T) {
+	t.Parallel()
+	s := newGenerator(t)
+	g := start(t, s.service, oneRoute(byDigest+", stream: true, stream-join: true"))
+	chat := func(user string) *http.Response {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, g.url+"/chat", strings.NewReader("hi"))
+		require.NoError(t, err)
+		r.Header.Set("User", user)
+		res, err := g.client.Do(r)
+		require.NoError(t, err)
+		t.Cleanup(func() { res.Body.Close() })
+		return res
+	}
+	first := chat("ann")
+	s.deliver(t, first, "a")
+	follower := chat("ann")
+	s.send("z", endPart)
+	requireEnd(t, first, "z")
+	requireEnd(t, follower, "az")
+	requireEnd(t, chat("ann"), "az")
+	other := chat("bob")
+	s.send("b", endPart)
+	requireEnd(t, other, "b")
+}
+
+func TestACookieNamesTheCaller(t *testing.T) {
+	t.Parallel()
+	const annsID, bobsID = "hidden-of-ann-16", "hidden-of-bob-16"
+	s := newService(t, nil)
+	g := start(t, s, oneRoute(byCookie))
+	say := func(cookies ...string) answer {
+		for i := range cookies {
+			cookies[i] = "Cookie: " + cookies[i]
+		}
+		return g.do("POST /say", "hi", cookies...)
+	}
+	say("sid="+annsID).is(t, 201, "run 1")
+	require.Equal(t, "sid="+annsID, s.last.Load().Header.Get("Cookie"))
+	say("theme=dark; sid="+annsID+"; xsid="+bobsID).is(t, 201, "run 1")
+	say("theme=dark", "sid = "+annsID).is(t, 201, "run 1")
+	for i, other := range []string{
+		"sid=" + bobsID,
+		"sid=" + annsID + "; sid=" + bobsID,
+		"sid=" + bobsID + "; sid=" + annsID,
+		"sid=deleted; sid=" + annsID,
+		`sid={"hidden":"a\b","user":1}`,
+	} {
+		say(other).is(t, 201, fmt.Sprint("run ", i+2))
+		say(other).is(t, 201, fmt.Sprint("run ", i+2))
+	}
+	for _, missing := range []string{
+		"", "sid=", "sid", "Sid=" + annsID, "xsid=" + annsID, "sid=chunks-2; sidC1=" + annsID, "sid=" + annsID[:15],
+		`sid="` + annsID[:15] + `"`, "sid=chunks-2; sid=chunks-2",
+	} {
+		require.Empty(t, say(missing).is(t, 403, "unknown-caller").header["Www-Authenticate"])
+	}
+	g.do("POST /say", "hi", "Cookie: sid="+annsID, "Connection: Cookie").is(t, 403, "unknown-caller") // the service would not get it
+	g.logged("the cookie sid is missing")
+	require.Len(t, g.operationsOf(annsID), 1)
+}
+
+func TestACookieIsNeitherLoggedNorStored(t *testing.T) {
+	t.Parallel()
+	const cookie = "sid=hidden-session-id"
+	g, spans, span := startTraced(t, obeying(t, nil), oneRoute(byCookie))
+	g.do("POST /say", "hi", "Cookie: sid=hidden").is(t, 403, "unknown-caller")
+	g.do("POST /say", "hi", "Cookie: "+cookie, "Add: Set-Cookie: "+cookie).is(t, 200, "run 1")
+	g.loseRecords()
+	g.do("POST /say", "hi", "Cookie: "+cookie, "Add: Set-Cookie: "+cookie).is(t, 200, "run 2")
+	span("POST /", 2)
+	require.Len(t, g.watchLines(), 1)
+	operations := g.operationsOf(strings.TrimPrefix(cookie, "sid="))
+	require.Len(t, operations, 1)
+	record, err := ops.Look(t.Context(), hapaxstore.New(g.store).Operations(), operations[0].Key)
+	require.NoError(t, err)
+	seen := fmt.Sprint(g.out.String(), g.store.Redis().Keys(t.Context(), "*").Val(), record.Label, string(record.Result))
+	for _, ended := range spans.Ended() {
+		seen += fmt.Sprint(ended.Name(), ended.Attributes(), ended.Events(), ended.Status())
+	}
+	require.Contains(t, seen, "run 2")
+	require.NotContains(t, seen, "hidden")
+}

@@ -1,0 +1,101 @@
+package settings
+
+import (
+	"net/http"
+	"reflect"
+	"regexp"
+	"strings"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+)
+
+// cookiePattern allows more than RFC 6265 does, because applications use names such as app:session.
+var cookiePattern = regexp.MustCompile(`^[!#-+\--:<>-~]+$`)
+
+// maxIdleAuthConnections is what auth:URL keeps too, by the default of net/http.
+const maxIdleAuthConnections = 100
+
+func scope(field *string) value {
+	return one(field, func(s string) (_ string, err error) {
+		switch how, detail, _ := strings.Cut(s, ":"); {
+		case how == "header":
+			_, err = headerName(detail)
+		case how == "cookie":
+			err = must(cookiePattern.MatchString(detail), "cookie:NAME with the name of one cookie, such as cookie:sessionid")
+		case asksUpstream(s):
+			_, err = parseURL("http://upstream"+detail, "http")
+			err = must(err == nil && !strings.HasPrefix(detail, "//"), "auth:/PATH with a path of the upstream, such as auth:/whoami")
+		case how == "auth":
+			_, err = parseURL(detail, "http", "https")
+		case how == "jwt" && detail != "":
+			_, err = plainText(detail)
+		default:
+			err = must(s == "authorization" || s == "shared", "header:NAME, jwt:CLAIM, auth:URL, auth:/PATH, cookie:NAME or authorization")
+		}
+		return s, err
+	})
+}
+
+// asksUpstream reports whether a scope has the form auth:/PATH.
+func asksUpstream(scope string) bool { return strings.HasPrefix(scope, "auth:/") }
+
+// finishScope sets the Caller of the route, and checks the settings that belong to its scope.
+func (r *Route) finishScope(s *section) {
+	how, detail, _ := strings.Cut(r.Scope, ":")
+	switch how {
+	case "header":
+		r.Caller, r.CallerHeader = caller.Header(detail), http.CanonicalHeaderKey(detail)
+	case "authorization":
+		r.Caller = caller.Authorization
+	case "cookie":
+		r.Caller = caller.Cookie(detail)
+	case "auth":
+		r.Caller = r.authCaller(s, detail)
+	case "jwt":
+		r.tokens.Claim = detail
+		r.Caller = s.callers.JWT(r.tokens)
+	}
+	if r.CallerHeader == "Authorization" || r.CallerHeader == "Cookie" {
+		s.fail("scope", "would put credentials into the store, where operators can read them. Use authorization, jwt:CLAIM, auth:URL or auth:/PATH")
+	}
+	if how == "cookie" && !r.ByDigest() {
+		s.fail("scope", "cookie:NAME is only for key-from: digest, because a retry after a new login would run again. With keys, use auth:/PATH")
+	}
+	if how != "auth" && s.has("auth-header") {
+		s.fail("auth-header", "needs the scope auth:URL or auth:/PATH")
+	}
+	checkTokenSettings(s, how == "jwt")
+}
+
+// authCaller takes what follows auth: in the scope.
+func (r *Route) authCaller(s *section, address string) caller.Func {
+	if !asksUpstream(r.Scope) || r.Upstream.URL == nil { // a missing upstream has its own error
+		return s.callers.Ask(address, r.authHeader)
+	}
+	address = r.Upstream.Scheme() + "://" + r.Upstream.URL.Host + address
+	return caller.AskUpstream(upstream.NewPlain(r.Upstream, maxIdleAuthConnections), address, r.authHeader, r.RewriteHost)
+}
+
+func checkTokenSettings(s *section, hasTokens bool) {
+	const missing = "is missing. The scope jwt needs jwks, issuer and audience"
+	for _, name := range []string{"jwks", "issuer", "audience", "clock-skew"} {
+		switch {
+		case !hasTokens && s.has(name):
+			s.fail(name, "needs the scope jwt:CLAIM")
+		case !hasTokens, s.has(name), name == "clock-skew":
+		case name == "jwks":
+			s.fail(name, missing+". It verifies tokens with public keys. For a shared secret, as with HS256, use the scope auth:/PATH or auth:URL")
+		default:
+			s.fail(name, missing)
+		}
+	}
+}
+
+// hasCallersOf reports whether the same credentials give the same caller on both routes.
+func (r *Route) hasCallersOf(other *Route) bool {
+	if asksUpstream(r.Scope) && r.Upstream.Address() != other.Upstream.Address() {
+		return false
+	}
+	return r.Scope == other.Scope && r.authHeader == other.authHeader && reflect.DeepEqual(r.tokens, other.tokens)
+}
