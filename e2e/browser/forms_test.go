@@ -38,7 +38,7 @@ func startCheckout(b browser, framework, host string, changes ...string) *checko
 	port := testserver.FreePort(t)
 	c.shop = harness.StartWebProgram(t, t.TempDir(), port, harness.VenvPython(t), harness.SaveFile(t, "shop.py", shopSource(t, framework)), port, c.startBank())
 	sample, _ := filepath.Abs("../examples/forms/error.html")
-	routes := harness.GuideBlock(t, formsPage, "yaml", 0, append(changes, "http://127.0.0.1:3000", c.shop.URL(), "error.html", sample)...)
+	routes := harness.GuideBlock(t, formsPage, "yaml", 0, append(changes, "http://127.0.0.1:3000", c.shop.URL(), "/etc/hapax/error.html", sample)...)
 	c.gateway = harness.StartGateway(t, "--config", harness.SaveFile(t, "gateway.yaml", routes))
 
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.gateway.Addr})

@@ -31,8 +31,8 @@ func TestGuideForSessionCookies(t *testing.T) {
 	port := testserver.FreePort(t)
 	source := shopWithSessions + harness.GuideBlock(t, "gateway.md", "python", 0) + "\napp.run('127.0.0.1', int(sys.argv[1]))\n"
 	shop := harness.StartWebProgram(t, t.TempDir(), port, harness.VenvPython(t), harness.SaveFile(t, "shop.py", source), port)
-	path := regexp.MustCompile("`scope: auth:http://127.0.0.1:3000(/\\w+)`").FindStringSubmatch(readGuide(t, "../docs/gateway.md"))[1]
-	g := harness.StartGateway(t, "--upstream", shop.URL(), "--scope", "auth:"+shop.URL()+path)
+	scope := regexp.MustCompile("`scope: (auth:/\\w+)`").FindStringSubmatch(readGuide(t, "../docs/gateway.md"))[1]
+	g := harness.StartGateway(t, "--upstream", shop.URL(), "--scope", scope)
 	cookies := map[string]bool{}
 	login := func(user string) string {
 		res, err := harness.WebClient.Get(g.URL() + "/login/" + user)

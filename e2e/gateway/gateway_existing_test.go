@@ -17,7 +17,7 @@ import (
 // The guide runs on PostgreSQL, and again during a move to a server, when each store has one of the records.
 func TestGuideForAnExistingAPI(t *testing.T) {
 	t.Parallel()
-	const page = "gateway.md"
+	const page = "without-keys.md"
 	var runs atomic.Int64
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
@@ -27,7 +27,7 @@ func TestGuideForAnExistingAPI(t *testing.T) {
 	}))
 	defer service.Close()
 	testserver.Need(t, "curl")
-	config := harness.SaveFile(t, "gateway.yaml", harness.GuideBlock(t, page, "yaml", 2, "http://127.0.0.1:3000", service.URL))
+	config := harness.SaveFile(t, "gateway.yaml", harness.GuideBlock(t, page, "yaml", 0, "http://127.0.0.1:3000", service.URL))
 	follow := func(gateway *harness.WebProgram, key, answer string) {
 		t.Helper()
 		commands := harness.GuideBlock(t, page, "sh", 0, "http://127.0.0.1:8080", gateway.URL(), "order-42", key)
