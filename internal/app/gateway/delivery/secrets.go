@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -111,10 +112,12 @@ func (in *Inbox) warnOfGoneSecrets(ctx context.Context) {
 }
 
 // startOfAnswer keeps the credentials out of the store, if the service quotes them in an error. It also hides the token after a word such as Bearer.
+// It cuts the answer last, because it would not recognise half of a secret.
 func (in *Inbox) startOfAnswer(answer []byte) string {
-	text, token := string(answer[:min(len(answer), inbox.MaxAnswerBytes+len(in.route.UpstreamSecret))]), in.route.UpstreamSecret[strings.LastIndexByte(in.route.UpstreamSecret, ' ')+1:]
-	if token != "" {
-		text = strings.ReplaceAll(strings.ReplaceAll(text, in.route.UpstreamSecret, "[hidden]"), token, "[hidden]")
+	secret := in.route.UpstreamSecret
+	if token := secret[strings.LastIndexByte(secret, ' ')+1:]; token != "" {
+		answer = bytes.ReplaceAll(answer, []byte(secret), []byte("[hidden]"))
+		answer = bytes.ReplaceAll(answer, []byte(token), []byte("[hidden]"))
 	}
-	return text[:min(len(text), inbox.MaxAnswerBytes)]
+	return string(answer[:min(len(answer), inbox.MaxAnswerBytes)])
 }
