@@ -86,20 +86,6 @@ func TestADuplicateRunsOnceDuringAChangeOfTheRoute(t *testing.T) {
 	before.hookAt("/stripe", "b").is(t, 200, "")
 }
 
-func TestAGoneSecretIsNamedBeforeAnotherOneSigns(t *testing.T) {
-	t.Parallel()
-	shared, s, file := newStore(t), newService(t, nil), filepath.Join(t.TempDir(), "b")
-	require.NoError(t, os.WriteFile(file, []byte("secret-b"), 0o600))
-	g := startOn(t, shared, s.URL, oneRoute(withInbox+", secret-file: "+file))
-	a, b, _ := strings.Cut(g.logged(`The inbox is on.* secrets=(\S+)`), ",")
-	g.setPaused(true)
-	g.accepts("a")
-	g.stop()
-	g = startOn(t, shared, s.URL, oneRoute("webhook: github, inbox: true, secret-file: "+file))
-	g.logged("level=INFO .*Another one will sign them.* secret=" + a + " signed_with=" + b)
-	require.Zero(t, s.runs.Load())
-}
-
 // sends signs the body as the sender of the first route does.
 func (g *running) sends(body string) answer {
 	r, _, err := g.config.Routes[0].Webhook.NewRequest(g.t.Context(), g.url+"/", webhook.Sample{Body: body}, time.Now())

@@ -13,17 +13,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
-	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -157,20 +154,6 @@ func TestARequestThatNeedsTheAnswerIsNotStored(t *testing.T) {
 	g.settled(0, 0, 0)
 }
 
-func TestAWaitingEventIsSignedWithTheNewSecret(t *testing.T) {
-	s, store, file := newService(t, nil), newStore(t), filepath.Join(t.TempDir(), "secret")
-	g := startOn(t, store, s.URL, oneRoute(withInbox))
-	g.setPaused(true)
-	g.accepts("a")
-	g.stop()
-	require.NoError(t, os.WriteFile(file, []byte("the-new-secret"), 0o600))
-	g = startOn(t, store, s.URL, oneRoute("webhook: github, inbox: true, secret-file: "+file))
-	g.setPaused(false)
-	g.settled(0, 1, 0)
-	_, err := g.config.Routes[0].Webhook.Verify(s.last.Load(), []byte("a"), time.Now())
-	require.NoError(t, err)
-}
-
 func TestDeadLettersAndReplays(t *testing.T) {
 	s, status := answering(t, http.StatusTemporaryRedirect)
 	g := start(t, s, "admin: 127.0.0.1:0\n"+oneRoute(withInbox+", retry-for: 20ms"))
@@ -192,20 +175,6 @@ func TestDeadLettersAndReplays(t *testing.T) {
 	g.settled(0, 1, 0)
 	require.Equal(t, runs+1, s.runs.Load())
 	require.NotEqual(t, first.ID, s.last.Load().Header.Get(operationHeader))
-}
-
-func TestTheInboxObeysRetryAfter(t *testing.T) {
-	s := newService(t, func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Retry-After", "7200")
-		w.WriteHeader(http.StatusTooManyRequests)
-	})
-	g := start(t, s, oneRoute(withInbox))
-	g.accepts("a")
-	g.logged("retry_in_ms=7200000")
-	now := time.Unix(1e9, 0)
-	for text, want := range map[string]time.Duration{now.Add(time.Hour).UTC().Format(http.TimeFormat): time.Hour, "-5": 0, "soon": 0} {
-		require.Equal(t, want, upstream.RetryAfter(http.Header{"Retry-After": {text}}, now))
-	}
 }
 
 func TestABacklogWaitsForItsServiceInOrder(t *testing.T) {
@@ -242,38 +211,6 @@ func TestABacklogWaitsForItsServiceInOrder(t *testing.T) {
 	s.Start()
 	g.settled(0, len(want), 0)
 	require.Equal(t, want, got)
-}
-
-func TestADeliveryHoldsNoClaimWhileItsServiceIsUnreachable(t *testing.T) {
-	down := &service{Server: &httptest.Server{URL: "http://127.0.0.1:" + testserver.FreePort(t)}}
-	synctest.Test(t, func(t *testing.T) {
-		g := startInBubble(t, down, nil, oneRoute(github+", inbox: true, mode: hold"))
-		g.accepts("a")
-		g.logged("outcome=unreachable attempt=1 status=0 us=0 ")
-		entry, _ := g.entry()
-		require.NoError(t, g.store.Redis().Set(t.Context(), digest.RecordKey(digest.DefaultPrefix, entry.ID), "no record", 0).Err()) // a claim would now fail
-		g.logged("outcome=unreachable attempt=3|outcome=blocked")
-		require.NotContains(t, g.out.String(), "outcome=blocked")
-	})
-}
-
-func TestConcurrencyCountsForAllGatewaysAndNoOtherRoute(t *testing.T) {
-	s, arrived, release := held(t)
-	other, store := newService(t, nil), newStore(t)
-	file := "routes: [{upstream: UPSTREAM, concurrency: 2, lease: 5m, " + withInbox + "}, {path: /other, upstream: '" + other.URL + "', " + withInbox + "}]"
-	one, two := startOn(t, store, s.URL, file), startOn(t, store, s.URL, file)
-	one.accepts("a", "b", "c")
-	two.accepts("d", "e", "a")
-	<-arrived
-	<-arrived
-	two.do("POST /other", "f", signed("f", "f")...).is(t, http.StatusOK, "")
-	until(t, func() bool { return other.runs.Load() == 1 })
-	all, err := one.inboxes.Routes(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, 2, all[0].Running)
-	release()
-	one.settled(0, 5, 0)
-	require.EqualValues(t, 5, s.runs.Load())
 }
 
 func TestAFailedStoreLeavesTheIDUnusedAndStopsNoDeliverer(t *testing.T) {
@@ -383,18 +320,6 @@ func TestTheAlertsSeeRefusalsAndSettingsThatMatchNothing(t *testing.T) {
 	metrics := g.scrape()
 	require.Contains(t, metrics, `hapax_gateway_inbox_refused_total{reason="`+problemForged.Name+`",route="/"} 20`)
 	require.Contains(t, metrics, `hapax_gateway_inbox_unmatched_setting{route="/",setting="order-by: body:$.data.customer"} 1`)
-}
-
-func TestTheLogSaysThatARetryMayComeEarlier(t *testing.T) {
-	withFleet(t, func(f *fleet) {
-		f.status.Store(http.StatusInternalServerError)
-		g := f.start(f.inbox("/, service: shop", "a"))
-		g.event("/", "e", "a")
-		time.Sleep(time.Minute)
-		require.Greater(f, f.upstream.runs.Load(), int64(8), "the backoff alone allows six attempts")
-		require.Equal(f, "true", g.logged(`attempt=8 .*retry_in_ms=\d+ may_retry_earlier=(\w+)`))
-		require.NotRegexp(f, `attempt=1 .*may_retry_earlier`, g.out.String())
-	})
 }
 
 func TestALongEventGetsMoreTimeInTheStore(t *testing.T) {

@@ -1,0 +1,159 @@
+package delivery_test
+
+import (
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
+)
+
+func TestAWaitingEventIsSignedWithTheNewSecret(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g := f.start(hooksWith("/", "a", "b"))
+		a, b := g.find("/").Webhook.ListedNames()[0], g.find("/").Webhook.ListedNames()[1]
+		f.setPaused(true, "/")
+		g.events("e", "f")
+		g = f.restart(g, hooksWith("/", "b"))
+		const notice = "level=INFO .*Another one will sign them.* secret="
+		f.logged(1, notice+a+" signed_with="+b) // while the operator can still drop them
+
+		f.setPaused(false, "/")
+		f.ranOnce("e", "f")
+		r := f.service.all()[0]
+		_, err := g.find("/").Webhook.Verify(r.Request, []byte(r.body), time.Now())
+		require.NoError(f, err)
+		f.logged(1, notice)
+		f.logged(0, alarm)
+	})
+}
+
+// withForeignEvent starts a gateway whose inbox has an event with a secret that the store knows nothing about.
+func (f *fleet) withForeignEvent(route string) *gateway {
+	g := f.start(hooksWith("/", "theirs"))
+	f.setPaused(true, "/")
+	g.events("theirs")
+	g.stop()
+	f.forgetGateways()
+	return f.start(route)
+}
+
+func TestAnEventOfAnotherServiceIsNotSignedUntilTheOperatorConfirmsIt(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		const warning = "level=WARN .*They may be another service's"
+		route := hooks("/, retry-for: 1s")
+		g := f.withForeignEvent(route)
+		f.logged(1, warning)
+		f.setPaused(false, "/")
+		g.events("ours")
+		f.wait(3 * registry.RenewEvery)
+		f.got("ours")
+		f.holds("/", states{waiting: 1, delivered: 1})
+		f.logged(1, warning)
+
+		g.reload(route, regexp.MustCompile(`confirm-change: secret-\w+`).FindString(f.log.String()))
+		f.wait(5 * time.Second)
+		f.got("ours", "theirs")
+	})
+}
+
+func TestAnEventWaitsUntilTheStoreTellsWhoseSecretItHas(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		stable := f.start(hooksWith("/, service: shop, retry-for: 1s", "a"))
+		canary := f.start(hooksWith("/, service: shop", "b", "a"))
+		f.setPaused(true, "/")
+		canary.events("new secret")
+		canary.stop() // the rotation is rolled back
+		stable.inject("Values", failWith(errNoAnswer))
+		f.setPaused(false, "/")
+		f.wait(300 * time.Millisecond)
+		stable.events("old secret")
+		f.got("old secret")
+		f.ranOnce("old secret")
+		stable.heal()
+		f.ranOnce("old secret", "new secret")
+		f.logged(0, "another service's")
+	})
+}
+
+func TestAnEventIsDeliveredOnceItsSecretTurnsOutToBeOurs(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.withForeignEvent(hooks("/, service: shop"))
+		f.setPaused(false, "/")
+		f.ranOnce()
+		f.setPaused(true, "/")
+		f.start(hooksWith("/, service: shop", "theirs", "a")).stop()
+		f.setPaused(false, "/")
+		f.wait(2 * registry.RenewEvery)
+		f.got("theirs")
+		f.logged(1, "Another one will sign them")
+	})
+}
+
+func TestARotationWithTheUserOfV04(t *testing.T) {
+	type step struct {
+		service, secrets string
+		reloads          bool
+	}
+	type rotation struct {
+		steps    []step
+		delivers bool
+	}
+	routeOf := func(s step) string {
+		route := hooksWith("/", strings.Fields(s.secrets)...)
+		if s.service != "" {
+			route += ", service: " + s.service
+		}
+		return route
+	}
+	forEach(t, map[string]rotation{
+		"both were listed": {[]step{{secrets: "a"}, {secrets: "b a"}, {secrets: "b"}}, true},
+		"two rotations":    {[]step{{secrets: "a"}, {secrets: "b a"}, {secrets: "c b"}, {secrets: "c"}}, true},
+		"a reload":         {[]step{{secrets: "a"}, {secrets: "b", reloads: true}, {secrets: "b"}}, true},
+		"one name":         {[]step{{service: "shop", secrets: "a"}, {service: "shop", secrets: "b"}}, true},
+		"never together":   {[]step{{secrets: "a"}, {secrets: "c b"}, {secrets: "c"}}, false},
+		"another name":     {[]step{{service: "shop", secrets: "a b"}, {service: "staging", secrets: "b"}}, false},
+	}, func(f *fleet, c rotation) {
+		// These permissions are from the manual of v0.4, and lack the registry.
+		f.useUser("~httpidem:* +dedup +limit +ping +info ~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del")
+		g := f.start(routeOf(c.steps[0]))
+		require.True(f, g.view.Load().Unfit)
+		f.setPaused(true, "/")
+		g.events("e")
+		for _, s := range c.steps[1:] {
+			if s.reloads {
+				g.reload(routeOf(s))
+			} else {
+				g = f.restart(g, routeOf(s))
+			}
+		}
+		f.setPaused(false, "/")
+		if c.delivers {
+			f.ranOnce("e")
+		} else {
+			f.ranOnce()
+			require.NotEmpty(f, f.lines("outcome=blocked .*may be another service's"))
+		}
+	})
+}
+
+func TestTheStoreNeverGetsAPartOfTheServicesCredentials(t *testing.T) {
+	secret := secretIn("KEY")
+	token := strings.TrimPrefix(secret, "Bearer ")
+	dots := strings.Repeat(".", inbox.MaxAnswerBytes-len("[hidden]"))
+	forEach(t, map[string][2]string{
+		"the header":          {"got " + secret, "got [hidden]"},
+		"its token":           {"got " + token, "got [hidden]"},
+		"across the end":      {dots + secret, dots + "[hidden]"},
+		"in a repeated quote": {strings.Repeat(secret+"\n", 10), strings.Repeat("[hidden]\n", 10)},
+	}, func(f *fleet, answer [2]string) {
+		f.service.answer(http.StatusBadRequest, answer[0])
+		entry, _ := f.entry(f.start(hooks("/, upstream-secret-env: KEY")).event("/", "e"))
+		require.Equal(f, answer[1], entry.Attempts[0].Answer)
+	})
+}
