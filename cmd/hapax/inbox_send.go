@@ -54,7 +54,7 @@ func inboxSend() *cobra.Command {
 	f, flags := &sendFlags{settings: settings.Input{Flags: map[string][]string{}, Getenv: os.Getenv, NoStore: true}}, cmd.Flags()
 	for _, s := range settings.Flags() {
 		if slices.Contains([]string{"webhook", "secret-env", "secret-file", "public-key-file", "audience"}, s.Name) {
-			flags.Var(settingFlag{s, f.settings.Flags}, s.Name, s.Help)
+			flags.Var(settingFlag{s, f.settings.Flags, map[string]bool{}}, s.Name, s.Help)
 		}
 	}
 	flags.StringVar(&f.settings.File, "config", "", "the gateway's YAML `FILE`")
