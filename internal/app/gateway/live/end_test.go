@@ -63,3 +63,11 @@ func TestARouteWithAPatternOrAFormatHasEndings(t *testing.T) {
 	require.False(t, Endings{Pattern: patternOf(t, "end")}.IsZero())
 	require.False(t, Endings{Formats: []Format{Formats["ollama"]}}.IsZero())
 }
+
+func TestHalfABodyWithALengthLosesItsLastByte(t *testing.T) {
+	// The client counts the bytes, so it must not get the last one before the body's own EOF has come.
+	body := RequireEnd(io.NopCloser(iotest.OneByteReader(strings.NewReader("half"))), 4, Endings{Pattern: patternOf(t, "end")})
+	got, err := io.ReadAll(body)
+	require.Equal(t, ErrNoEnd, err)
+	require.Equal(t, "hal", string(got))
+}
