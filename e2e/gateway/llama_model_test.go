@@ -12,7 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/e2e/harness"
 )
 
-// ggufFile writes the file format of llama.cpp's models: https://github.com/ggml-org/ggml/blob/master/docs/gguf.md
+// ggufFile writes GGUF, the file format of llama.cpp's models.
 type ggufFile struct {
 	keys, tensors, weights bytes.Buffer
 	keyCount, tensorCount  uint64

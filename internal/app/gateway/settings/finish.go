@@ -55,7 +55,7 @@ func (r *Route) finish(s *section, getenv func(string) string) {
 	}
 	if k != passing {
 		r.finishOutcomes(s)
-		r.checkStream(s)
+		r.finishStream(s)
 		r.readReconcileSecret(s, getenv)
 	}
 	if r.Mode == Strict && (r.Retention > 7*day || r.Retention <= r.MaxWait) {

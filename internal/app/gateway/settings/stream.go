@@ -36,8 +36,8 @@ func endPattern(s string) (*live.Pattern, error) {
 	return live.NewPattern(pattern)
 }
 
-// checkStream completes and checks the settings that need stream.
-func (r *Route) checkStream(s *section) {
+// finishStream completes and checks the settings that need stream.
+func (r *Route) finishStream(s *section) {
 	r.StreamEndings.StoresErrors = r.Mode != Lease // which runs again after a 5xx too
 	if r.StreamEndings.Pattern != nil {
 		warnOfEndPattern(s)
