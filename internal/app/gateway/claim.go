@@ -92,16 +92,19 @@ func (x *exchange) run() error {
 	if rt.inbox != nil {
 		x.attempt.Confirm = rt.inbox.ConfirmRequest(x.claim.ID)
 	}
-	o, joined := x.runOrJoin()
-	if joined != nil {
-		return x.follow(joined)
+	if rt.StreamJoin {
+		x.allowJoin()
 	}
+	o := x.runCounted()
 	// A stored response must not wait in memory. If it does not fit into the budget, drop it, wait, and ask the store again.
 	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.shares.hold(x.request.Context(), bytes, 0) {
 		if !x.shares.hold(x.request.Context(), bytes, bufferPatience) {
 			return refusal(problemBusy, errNoMemory)
 		}
 		o = x.runCounted()
+	}
+	if o.Kind == attempt.Joined {
+		return x.follow(o.Stream)
 	}
 	rt.watchAttempt(&x.claim, x.caller, x.key, x.began, o)
 	x.response.tellFollowers(o)

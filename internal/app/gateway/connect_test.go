@@ -52,7 +52,7 @@ func startImpatient(t *testing.T, store *testserver.Server, s *service, file str
 	for _, rt := range g.routes {
 		rt.service.Timeout, rt.attempts.ConnectPatience = patience, 0
 	}
-	g.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return g.Run(ctx, Host{}) })
+	g.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return g.Run(ctx, Host{Hangups: g.hangups}) })
 	return g
 }
 

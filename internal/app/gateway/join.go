@@ -1,34 +1,19 @@
 package gateway
 
 import (
-	"context"
 	"errors"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/live"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// runOrJoin makes the attempt, unless the same request is being streamed at this gateway, or its head arrives while the
-// claim waits. Then it returns a reader of that stream.
-func (x *exchange) runOrJoin() (o attempt.Outcome, joined *live.Reader) {
-	w := &x.response
-	if !x.route.StreamJoin {
-		return x.runCounted(), nil
-	}
-	w.stream.name = &live.Name{Prefix: x.route.Prefix, ID: x.claim.ID, Fingerprint: x.claim.Fingerprint}
-	if w.stream.place == nil || !x.request.ProtoAtLeast(1, 1) {
-		return x.runCounted(), nil
-	}
-	for {
-		joined, woken := x.g.lobby.JoinOr(x.request.Context(), *w.stream.name, func(waiting context.Context) {
-			defer func() { x.claim.Request = x.request }()
-			x.claim.Request = x.request.WithContext(waiting)
-			o = x.runCounted()
-		})
-		if !woken || o.Kind != attempt.Denied || !w.is(stateWaiting) {
-			return o, joined
-		}
-		x.attempt.Close()
+// allowJoin lets retries join the stream of this request. It also lets the request join a running stream itself, if
+// the gateway has a place for it, and its client can tell half a stream from a whole one.
+func (x *exchange) allowJoin() {
+	l := &x.response.stream
+	l.name = &live.Name{Prefix: x.route.Prefix, ID: x.claim.ID, Fingerprint: x.claim.Fingerprint}
+	if l.place != nil && x.request.ProtoAtLeast(1, 1) {
+		x.attempt.Lobby, x.attempt.StreamName = &x.g.lobby, l.name
 	}
 }
 
@@ -36,6 +21,9 @@ func (x *exchange) runOrJoin() (o attempt.Outcome, joined *live.Reader) {
 func (x *exchange) follow(joined *live.Reader) error {
 	defer joined.Close()
 	w := &x.response
+	if w.is(stateLate) { // another attempt has taken the key while this one connected
+		return failureOf(operation.InProgress, nil)
+	}
 	x.outcome = "joined"
 	linkToFirstRequest(&x.claim)
 	status, header := joined.Head()

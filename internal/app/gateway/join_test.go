@@ -150,6 +150,65 @@ func TestAFollowerEndsNormallyOnlyIfTheStreamIsStored(t *testing.T) {
 	}
 }
 
+func TestAFollowerGetsItsQuotaBackOnce(t *testing.T) {
+	t.Parallel()
+	s := newGenerator(t)
+	g := start(t, s.service, oneRoute(joinable+", new-keys: 1000/1h"))
+	first := g.beginStream("k")
+	left := &g.firstRoute().quota.of("").left
+	before := left.Load()
+	require.NotZero(t, before)
+	follower := g.join("k", "")
+	s.send(endPart)
+	requireEnd(t, follower, "")
+	requireEnd(t, first, "")
+	g.logged("outcome=joined")
+	require.Equal(t, before, left.Load())
+}
+
+func TestAFollowerBreaksIfAnotherRequestHasTakenTheKey(t *testing.T) {
+	t.Parallel()
+	s := newGenerator(t)
+	g := start(t, s.service, oneRoute(joinable))
+	s.deliver(t, g.beginStream("k"), "a")
+	follower := g.join("k", "a")
+	rdb := g.store.Redis().(*redis.Client)
+	require.EqualValues(t, 1, rdb.Del(t.Context(), digest.RecordKey(digest.DefaultPrefix, s.last.Load().Header.Get(operationHeader))).Val())
+	other := newGateway(t, &redis.Options{Addr: rdb.Options().Addr, ReadTimeout: patience}, newService(t, nil).URL, oneRoute(streamed))
+	other.runPatiently()
+	other.do("POST /pay", "amount=2", "Idempotency-Key: k").is(t, 201, "run")
+	s.send(endPart)
+	_, err := io.ReadAll(follower.Body)
+	require.Error(t, err, "the follower has ended normally")
+}
+
+func TestARetryWithoutAPlaceForAStreamDoesNotJoin(t *testing.T) {
+	t.Parallel()
+	s := newGenerator(t)
+	g := start(t, s.service, oneRoute(joinable+", wait: 0s"))
+	first := g.beginStream("k")
+	g.streams.SetMax(1)
+	require.Equal(t, http.StatusConflict, g.beginStream("k").StatusCode)
+	s.send(endPart)
+	requireEnd(t, first, "")
+}
+
+// The request releases its claim while it connects, and another one begins the stream.
+func TestARequestThatHasGot504DoesNotJoin(t *testing.T) {
+	t.Parallel()
+	silent, _, wake := silentService(t, nil)
+	g := startImpatient(t, newStore(t), silent, oneRoute(shared+", stream: true, stream-join: true, timeout: 20ms, max-wait: 1h, wait: 1h"))
+	g.pay("k").is(t, 504, "still-running")
+	s := newGenerator(t)
+	g.reload(s.service, oneRoute(joinable))
+	first := g.beginStream("k")
+	wake()
+	require.Equal(t, "in-progress", g.logged(`status=504 outcome=(\S+)`))
+	s.send(endPart)
+	requireEnd(t, first, "")
+	require.Zero(t, silent.runs.Load())
+}
+
 func TestARetryWaitsIfThereIsNothingToJoin(t *testing.T) {
 	s := newGenerator(t)
 	g := start(t, s.service, oneRoute(joinable+", wait: 0s"))

@@ -101,8 +101,7 @@ func (q *quota) charge(c *httpop.Claim, caller string, paid *prepayment) {
 	if a := q.of(caller); a.take() {
 		paid.from = a
 	} else {
-		ctx := c.Request.Context() // runOrJoin may give the claim another one, which ends earlier
-		c.Admit = func() error { return q.admit(ctx, a, paid) }
+		c.Admit = func() error { return q.admit(c.Request.Context(), a, paid) }
 	}
 }
 

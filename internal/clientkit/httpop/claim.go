@@ -41,6 +41,7 @@ type Claim struct {
 	// claim that is released leaves a record, and a quota must bound the memory that a caller can use.
 	Admit  func() error
 	NoWait bool
+	Wake   <-chan struct{} // see operation.Request
 
 	Taken  bool   // the store has said that another request began the operation
 	hops   int    // redirects that lead to ID
@@ -84,17 +85,20 @@ func (c *Claim) beginWithEitherFingerprint() *operation.Operation {
 }
 
 func (c *Claim) beginOnce() *operation.Operation {
-	q := c.operation(c.ID)
-	q.Waiter = c.waiter
-	op := c.Runner.Begin(c.Request.Context(), q)
+	ctx, q := c.Request.Context(), c.operation(c.ID)
+	if c.now {
+		ctx = context.WithoutCancel(ctx)
+	}
+	q.Waiter, q.Wake = c.waiter, c.Wake
+	op := c.Runner.Begin(ctx, q)
 	c.Taken, c.waiter = c.Taken || op.Known, op.Waiter
 	return op
 }
 
 // BeginNow is Begin, but waits for no other attempt or owner, and asks no reconciler. It claims also if the client has left.
 func (c *Claim) BeginNow() (op *operation.Operation, refused error) {
-	defer func(r *http.Request) { c.Request, c.now = r, false }(c.Request)
-	c.Request, c.now = c.Request.WithContext(context.WithoutCancel(c.Request.Context())), true
+	c.now = true
+	defer func() { c.now = false }()
 	return c.Begin()
 }
 

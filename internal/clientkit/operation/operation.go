@@ -61,7 +61,7 @@ func (o *Operation) begin(ctx context.Context) (next *Operation) {
 			o.detach()
 		}
 	}()
-	o.Outcome, o.Err = o.drive(ctx)
+	o.Outcome, o.Err = o.drive(ctx, o.request.Wake)
 	o.Mode, o.Fence, o.Token, o.Result = o.machine.Mode(), o.record.Fence, o.record.Token, o.record.Result
 	if o.record.Kind == Lapsed && !o.machine.unanswered { // otherwise the background would release what the attempt gets
 		o.Waiter = o.attempts[o.machine.attempt]
@@ -91,7 +91,7 @@ func (o *Operation) End(how Ending, result []byte) (Outcome, error) {
 	o.forgets = how == NothingDone && o.request.Forgets
 	o.machine.End(time.Now(), how)
 	defer o.detach()
-	return o.drive(o.values)
+	return o.drive(o.values, nil)
 }
 
 // Yield frees the key before the work has begun, so that the caller can claim it again later. It returns false if the
@@ -111,14 +111,14 @@ func (o *Operation) Yield() bool {
 }
 
 // drive makes calls until the caller can be answered.
-func (o *Operation) drive(ctx context.Context) (Outcome, error) {
+func (o *Operation) drive(ctx context.Context, wake <-chan struct{}) (Outcome, error) {
 	for o.machine.Outcome == "" {
 		at, _ := o.machine.Due()
 		awaitsOwner := o.machine.lapsed && o.Outcome == ""
 		if awaitsOwner {
-			ctx = cmp.Or(o.request.Stopping, ctx)
+			ctx, wake = cmp.Or(o.request.Stopping, ctx), nil
 		}
-		if sleepUntil(ctx, at) && (!awaitsOwner || !o.runner.isClosed()) {
+		if sleepUntil(ctx, wake, at) && (!awaitsOwner || !o.runner.isClosed()) {
 			o.call(ctx)
 			continue
 		}
@@ -182,7 +182,7 @@ func (o *Operation) background(open context.Context) {
 	}()
 	for at, ok := o.machine.Due(); ok; at, ok = o.machine.Due() {
 		o.runner.account(o)
-		last := !sleepUntil(open, at)
+		last := !sleepUntil(open, nil, at)
 		if o.call(o.values); last {
 			o.giveUp()
 		}
@@ -292,14 +292,16 @@ func NewID() string {
 	return hex.EncodeToString(secret[:])
 }
 
-// sleepUntil returns false if the context has ended.
-func sleepUntil(ctx context.Context, at time.Time) bool {
+// sleepUntil returns false if the context has ended, or if wake has cut the sleep short.
+func sleepUntil(ctx context.Context, wake <-chan struct{}, at time.Time) bool {
 	if pause := time.Until(at); pause > 0 {
 		timer := time.NewTimer(pause)
 		defer timer.Stop()
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
+		case <-wake:
+			return false
 		}
 	}
 	return ctx.Err() == nil

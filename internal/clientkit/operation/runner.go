@@ -179,11 +179,12 @@ func unsettled(keys []string, cause error) error {
 func (r *Runner) enter(ctx context.Context, q *Request, group string, wait *time.Duration) (refused *Operation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	woken := false
 	for here := r.open[q.Key]; here != nil; here = r.open[q.Key] {
 		if here.request.Fingerprint != q.Fingerprint {
 			return &Operation{Outcome: KeyReused, Known: true}
 		}
-		if *wait <= 0 || ctx.Err() != nil {
+		if *wait <= 0 || ctx.Err() != nil || woken {
 			return &Operation{Outcome: InProgress, Known: true}
 		}
 		if here.unguarded == nil {
@@ -194,6 +195,8 @@ func (r *Runner) enter(ctx context.Context, q *Request, group string, wait *time
 		select {
 		case <-unguarded:
 		case <-ctx.Done():
+		case <-q.Wake:
+			woken = true
 		case <-time.After(*wait):
 		}
 		r.mu.Lock()

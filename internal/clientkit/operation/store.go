@@ -33,6 +33,9 @@ type Request struct {
 	// Stopping, if set, replaces the caller's context after the reply Lapsed. So a caller that leaves does not stop the
 	// takeover, which may be the last retry. If Stopping has ended, that reply means InProgress.
 	Stopping context.Context
+	// Wake, once it is closed, ends a wait of Begin as the end of the caller's context would. But it prevents no call
+	// that is due, and it has no effect after the reply Lapsed, or on End.
+	Wake <-chan struct{}
 	// Waiter, if set, continues the attempt of an earlier Operation that was waiting for an owner. A new attempt would
 	// only be told that the earlier one still waits.
 	Waiter string

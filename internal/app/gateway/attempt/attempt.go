@@ -14,6 +14,7 @@ import (
 	"net/http/httputil"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/live"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
@@ -73,6 +74,9 @@ type Attempt struct {
 	Confirm func() error
 	// Question says that a duplicate of this webhook needs the whole response, unlike others of its route.
 	Question bool
+	// Lobby, if set, lets the attempt join the running stream with StreamName, instead of waiting for its end.
+	Lobby      *live.Lobby
+	StreamName *live.Name
 	// Buffer holds the memory of the request's body and of the response. WriteTurn is a share of what may be on its way to the store.
 	Buffer, WriteTurn *memory.Share
 
@@ -90,6 +94,7 @@ type Kind int
 // Only with the kinds from Broken on may the request have had an effect.
 const (
 	Replayed    Kind = iota + 1 // an earlier attempt has finished
+	Joined                      // an earlier attempt is running, and Stream has its response
 	Denied                      // State says why
 	Refused                     // by Claim.Admit or Confirm, whose error is Err
 	Unreachable                 // no byte of the request was sent
@@ -104,18 +109,21 @@ const (
 type Outcome struct {
 	Kind   Kind
 	State  operation.Outcome // what the store has said last
-	Ending operation.Ending  // empty with the first three kinds
+	Ending operation.Ending  // empty with the first four kinds
 	Err    error             // why there is no answer, or why it is not recorded
 	Remark error             // what else belongs into the log
 
 	Stored      *stored.Response // Replayed
 	StoredBytes int
+	Stream      *live.Reader // Joined. The caller must close it
 
 	// Response is set with Answered and Unrecorded. Get its body with upstream.Take, and the rest of a long one with ReadOn.
 	Response *http.Response
 	Began    time.Time // of the call to the service
 	Took     time.Duration
-	delay    upstream.Delay
+
+	delay upstream.Delay
+	woken bool // Denied: a stream with StreamName has begun during the claim
 }
 
 // ReadOn reads the rest of a response that is too long to store. max-wait limits each call, not the time between two.

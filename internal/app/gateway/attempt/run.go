@@ -1,76 +1,81 @@
 package attempt
 
 import (
-	"context"
-	"errors"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 // Run makes the attempt with this body. It may be called again after Replayed.
 //
-// Its loop is the only owner of the claim. Each turn takes one step, which follows from the verdict of the call to the
-// service. The usual order is claim, connect, offer, settle. No key is released without proof that nothing has begun (E1).
+// Its loop is the only owner of the claim. Each turn takes the step that position.next has chosen.
 func (a *Attempt) Run(body []byte) Outcome {
 	defer a.endCall(nil) // a stopped timer can refer to a for seconds
-	c := &a.call
-	c.Body, a.bodyBytes = body, len(body)
+	a.call.Body, a.bodyBytes = body, len(body)
 	if a.Client == nil && a.Route.Mode != settings.Lease { // see connect
 		a.beginCall()
 	}
+	var denial Outcome // why the last step has left the attempt without a claim
 	for {
-		connected, v := c.Verdict == upstream.Connected, c.Verdict
-		switch {
-		case c.Request == nil, connected && a.op == nil:
-			switch o := a.claim(connected); {
-			case a.op != nil:
-				a.useClaim()
-			case connected && (o.State == operation.InProgress || o.State == operation.OutcomeUnknown):
-				a.Close() // without the connection, the claim may wait and ask the reconciler
-			default:
-				return o
-			}
-		case connected:
-			c.Offer(a.op)
-		case v == upstream.Lapsed && a.op != nil: // the store must decide anew whether the request runs
-			if err := a.release(); err != nil {
-				return Outcome{Kind: Denied, State: operation.Unavailable, Err: err}
-			}
-		case v == upstream.Unconnected, v == upstream.Lapsed:
-			if !c.Reuse() {
-				a.connect()
-			}
-		case (v == upstream.NotSent || v == upstream.NotBegun) && errors.Is(context.Cause(c.Request.Context()), operation.ErrOwnershipLost):
-			_ = a.release() // another attempt has taken over, and a stale token needs no call
+		switch a.position(&denial).next() {
+		case stepClaim:
+			denial = a.joinOrClaim()
+		case stepClaimNow:
+			denial = a.claim(a.Claim.BeginNow)
+		case stepConnect:
+			a.connect()
+		case stepOffer:
+			a.call.Offer(a.op)
+		case stepRelease:
+			denial = a.release()
+		case stepStartOver:
+			a.release() // its token is stale, if it has one, and that needs no call
 			a.Close()
-		default:
+			denial = Outcome{}
+		case stepSettle:
 			return a.settle(a.outcomeOfCall())
+		case stepReturn:
+			return denial
 		}
 	}
 }
 
-// release gives back a claim with which nothing has begun. After an error, the runner goes on trying.
-func (a *Attempt) release() error {
+// release gives back a claim with which nothing has begun. If that fails, it returns why, and the runner goes on trying.
+func (a *Attempt) release() (denial Outcome) {
 	if op := a.op; op != nil {
 		a.op = nil
 		if state, err := op.End(operation.NeverBegan, nil); state == operation.NotRecorded {
-			return err
+			return Outcome{Kind: Denied, State: operation.Unavailable, Err: err}
 		}
 	}
-	return nil
+	return Outcome{}
 }
 
-// claim sets a.op, or returns why not. With a connection, it waits for no other attempt or owner, and asks no
-// reconciler: a service with one thread could answer none of them while this connection is open.
-func (a *Attempt) claim(connected bool) Outcome {
-	begin := a.Claim.Begin
-	if connected {
-		begin = a.Claim.BeginNow
+// joinOrClaim joins the running stream of the same request, or else claims. A stream that begins meanwhile wakes the claim.
+func (a *Attempt) joinOrClaim() (denial Outcome) {
+	if a.Lobby == nil {
+		return a.claim(a.Claim.Begin)
 	}
+	stream := a.Lobby.JoinOr(*a.StreamName, func(published <-chan struct{}) {
+		a.Claim.Wake = published
+		denial = a.claim(a.Claim.Begin)
+		a.Claim.Wake = nil
+		select {
+		case <-published:
+			denial.woken = denial.Kind == Denied && a.Claim.Request.Context().Err() == nil
+		default:
+		}
+	})
+	if stream != nil {
+		return Outcome{Kind: Joined, Stream: stream}
+	}
+	return denial
+}
+
+// claim sets a.op, or returns why not.
+func (a *Attempt) claim(begin func() (*operation.Operation, error)) (denial Outcome) {
 	op, refused := begin()
 	switch {
 	case refused != nil:
@@ -88,17 +93,18 @@ func (a *Attempt) claim(connected bool) Outcome {
 	if a.Confirm != nil {
 		op.Keep(func(error) {}) // otherwise a slow Confirm would use up each lease
 		if err := a.Confirm(); err != nil {
-			_ = a.release()
+			a.release()
 			return Outcome{Kind: Refused, Err: err}
 		}
 	}
+	a.useClaim()
 	return Outcome{}
 }
 
 // ConnectPatience is the usual value of Route.ConnectPatience. It is enough for a handshake and a probe in most networks.
 const ConnectPatience = 250 * time.Millisecond
 
-// connect opens a connection, or gives up.
+// connect takes an idle connection, opens one, or gives up.
 //
 // A connection to a silent host takes 10 s to fail, and a request waits up to 5 s for a service that restarts. With a claim,
 // a crash in this time would leave an unknown outcome although nothing was sent. So an attempt does not wait with a claim:
@@ -106,6 +112,9 @@ const ConnectPatience = 250 * time.Millisecond
 // cannot do that, because a replay must not wait for the service. Lease mode needs neither, because it runs again after a crash.
 // In strict mode, the store can refuse to free a key, for example with idem-protect. The attempt then waits with its claim.
 func (a *Attempt) connect() {
+	if a.call.Reuse() {
+		return
+	}
 	if a.op != nil && a.Route.Mode != settings.Lease {
 		defer after(a.Route.ConnectPatience, func() { // the loop stands still meanwhile, and waits for this function
 			if a.op.Yield() {

@@ -1,7 +1,6 @@
 package live
 
 import (
-	"context"
 	"net/http"
 	"sync"
 )
@@ -13,7 +12,7 @@ type Name struct{ Prefix, ID, Fingerprint string }
 type Lobby struct {
 	mu      sync.Mutex
 	feeds   map[Name]*Feed
-	waiters map[Name]map[context.Context]context.CancelFunc
+	waiters map[Name]map[chan struct{}]bool // Publish closes them
 }
 
 // Publish lets retries join f, and wakes those that wait. Call it before Fill, and withdraw at the end. lapsed reports whether
@@ -29,9 +28,10 @@ func (l *Lobby) Publish(name Name, f *Feed, status int, header http.Header, laps
 		l.feeds = map[Name]*Feed{}
 	}
 	l.feeds[name] = f
-	for _, wake := range l.waiters[name] {
-		wake()
+	for published := range l.waiters[name] {
+		close(published)
 	}
+	delete(l.waiters, name)
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -41,39 +41,38 @@ func (l *Lobby) Publish(name Name, f *Feed, status int, header http.Header, laps
 	}
 }
 
-// JoinOr returns a reader of the running stream. If there is none, it calls wait instead, with a context that also ends
-// when a stream is published. woken reports whether that has happened.
-func (l *Lobby) JoinOr(ctx context.Context, name Name, wait func(context.Context)) (r *Reader, woken bool) {
-	waiting, wake := context.WithCancel(ctx)
-	defer wake()
-	running := l.enter(name, waiting, wake)
-	defer l.leave(name, waiting)
+// JoinOr returns a reader of the running stream. If there is none, it calls wait instead and returns nil. published is
+// closed when a stream with this name is published, so none is missed between the two.
+func (l *Lobby) JoinOr(name Name, wait func(published <-chan struct{})) *Reader {
+	published := make(chan struct{})
+	running := l.enter(name, published)
+	defer l.leave(name, published)
 	if running != nil {
-		if r = running.join(); r != nil {
-			return r, false
+		if r := running.join(); r != nil {
+			return r
 		}
 	}
-	wait(waiting)
-	return nil, waiting.Err() != nil && ctx.Err() == nil
+	wait(published)
+	return nil
 }
 
-func (l *Lobby) enter(name Name, waiting context.Context, wake context.CancelFunc) (running *Feed) {
+func (l *Lobby) enter(name Name, published chan struct{}) (running *Feed) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiters == nil {
-		l.waiters = map[Name]map[context.Context]context.CancelFunc{}
+		l.waiters = map[Name]map[chan struct{}]bool{}
 	}
 	if l.waiters[name] == nil {
-		l.waiters[name] = map[context.Context]context.CancelFunc{}
+		l.waiters[name] = map[chan struct{}]bool{}
 	}
-	l.waiters[name][waiting] = wake
+	l.waiters[name][published] = true
 	return l.feeds[name]
 }
 
-func (l *Lobby) leave(name Name, waiting context.Context) {
+func (l *Lobby) leave(name Name, published chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if delete(l.waiters[name], waiting); len(l.waiters[name]) == 0 {
+	if delete(l.waiters[name], published); len(l.waiters[name]) == 0 {
 		delete(l.waiters, name)
 	}
 }

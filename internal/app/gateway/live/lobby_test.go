@@ -1,7 +1,6 @@
 package live
 
 import (
-	"context"
 	"net/http"
 	"strings"
 	"testing"
@@ -20,8 +19,8 @@ func TestWhoMayJoin(t *testing.T) {
 		return f, lobby.Publish(name, f, http.StatusOK, nil, func() bool { return lapsed })
 	}
 	joins := func(name Name) bool {
-		r, woken := lobby.JoinOr(t.Context(), name, func(context.Context) {})
-		if require.False(t, woken); r != nil {
+		r := lobby.JoinOr(name, func(<-chan struct{}) {})
+		if r != nil {
 			r.Close()
 		}
 		return r != nil
@@ -45,5 +44,34 @@ func TestWhoMayJoin(t *testing.T) {
 	require.False(t, joins(name), "after the end")
 	withdrawNext()
 	require.Empty(t, lobby.feeds)
+	require.Empty(t, lobby.waiters)
+}
+
+func TestAStreamWakesOnlyThoseWhoWaitForIt(t *testing.T) {
+	var lobby Lobby
+	name := Name{"prefix", "id", "fingerprint"}
+	publish := func(name Name) {
+		f, first := NewFeed(&memory.File{})
+		defer first.Close()
+		lobby.Publish(name, f, http.StatusOK, nil, func() bool { return false })()
+	}
+	isClosed := func(published <-chan struct{}) bool {
+		select {
+		case <-published:
+			return true
+		default:
+			return false
+		}
+	}
+	lobby.JoinOr(name, func(first <-chan struct{}) {
+		lobby.JoinOr(name, func(<-chan struct{}) {}) // a retry that gives up
+		lobby.JoinOr(name, func(second <-chan struct{}) {
+			publish(Name{"prefix", "other", "fingerprint"})
+			require.False(t, isClosed(first) || isClosed(second))
+			publish(name)
+			require.True(t, isClosed(first) && isClosed(second))
+			publish(name) // the next attempt, before they have left
+		})
+	})
 	require.Empty(t, lobby.waiters)
 }
