@@ -12,6 +12,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
+var full = failWith(replyError("OOM command not allowed"))
+
 // awaitStall waits until the first claim has given up.
 func (f *fleet) awaitStall() {
 	f.Helper()
@@ -80,7 +82,7 @@ func TestAnEventWithoutAnOlderRecordNeedsOnlyItsOwnGroup(t *testing.T) {
 
 func TestAGroupThatAnswersIsNotDown(t *testing.T) {
 	forEach(t, map[string]map[string]fault{
-		"it is full":              {"Claim far 1": failWith(replyError("OOM command not allowed")), "Look far 1": hang},
+		"it is full":              {"Claim far 1": full, "Look far 1": hang},
 		"it has missed one claim": {"Claim far 1": hang},
 		"one record is damaged":   {"Claim far 1": hang, "Look far 1": failWith(operation.ErrBroken)},
 	}, func(f *fleet, faults map[string]fault) {
@@ -98,17 +100,19 @@ func TestAGroupThatAnswersIsNotDown(t *testing.T) {
 
 func TestWhichRefusalsOfAClaimStopTheWholeInbox(t *testing.T) {
 	type refusal struct {
-		event string
-		fault fault
-		stops bool
+		event            string
+		fault            fault
+		hasGroups, stops bool
 	}
 	forEach(t, map[string]refusal{
-		"the store is full":         {"e", failWith(replyError("OOM command not allowed")), true},
-		"the gateway has no memory": {"far", failWith(operation.Marked{Mark: operation.ErrRefused, Err: attempt.ErrManyReplies}), true},
-		"one row is locked":         {"e", hang, false},
+		"the store is full":         {"e", full, false, true},
+		"the inbox's group is full": {"e", full, true, true},
+		"another group is full":     {"far", full, true, false},
+		"the gateway has no memory": {"far", failWith(operation.Marked{Mark: operation.ErrRefused, Err: attempt.ErrManyReplies}), true, true},
+		"one row is locked":         {"e", hang, false, false},
 	}, func(f *fleet, c refusal) {
 		g := f.newGateway()
-		if c.event != farGroup {
+		if !c.hasGroups {
 			g.host.GroupOf = nil // as with PostgreSQL
 		}
 		g.start(hooks("/")).inject("Claim "+c.event, c.fault)

@@ -270,6 +270,13 @@ func TestADamagedEventBecomesADeadLetterAndDelaysNoOther(t *testing.T) {
 		"it is of another sender":      func(_ *gateway, _ *route, e *inbox.Event) { e.Secret = "9" + e.Secret },
 		"its result is malformed":      withResult("no response"),
 		"its result is in a new store": withResult(stored.MovedMark),
+		"its key has another request": func(g *gateway, rt *route, e *inbox.Event) {
+			claim := g.claimOf(rt, e)
+			claim.Fingerprint = strings.Repeat("0", len(claim.Fingerprint))
+			op, _ := claim.Begin()
+			_, err := op.End(operation.Finished, nil)
+			require.NoError(g.f, err)
+		},
 		"its key has no record": func(g *gateway, _ *route, e *inbox.Event) {
 			require.NoError(g.f, g.f.rdb.Set(g.f.Context(), digest.RecordKey(digest.DefaultPrefix, e.ID), "no record", 0).Err())
 		},
@@ -315,7 +322,7 @@ func TestAnEventThatWasFoundForgedIsNeverSent(t *testing.T) {
 func TestAStoreThatGrantsNoClaimUsesUpNoneOfRetryFor(t *testing.T) {
 	forEach(t, map[string]fault{
 		"it is silent":              hang,
-		"it is full":                failWith(replyError("OOM command not allowed")),
+		"it is full":                full,
 		"the gateway has no memory": failWith(operation.Marked{Mark: operation.ErrRefused, Err: attempt.ErrManyReplies}),
 	}, func(f *fleet, refusal fault) {
 		g := f.start(hooks("/, retry-for: 1s"))

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 )
 
 func TestEventsFollowTheirURLToANewRoute(t *testing.T) {
@@ -28,16 +29,17 @@ func TestEventsFollowTheirURLToANewRoute(t *testing.T) {
 	})
 }
 
-func TestARouteKeepsTheEventsOfItsRemainingURLs(t *testing.T) {
+func TestARouteKeepsTheEventsThatNoOtherInherits(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		g := f.start(hooks("/"))
 		f.setPaused(true, "/")
 		g.event("/a", "a", "Customer: 1")
 		g.event("/b", "b", "Customer: 1")
-		g.reload(hooks("/"), hooks("/a"))
+		g.event("/passes", "c", "Customer: 1")
+		f.restart(g, hooks("/"), hooks("/a"), "path: /passes, pass: true")
 		f.setPaused(false, "/")
-		f.ranOnce("a", "b")
-		require.Equal(f, []string{"/a", "/"}, f.service.headers(routeHeader))
+		f.ranOnce("a", "b", "c")
+		require.Equal(f, []string{"/a", "/", "/"}, f.service.headers(routeHeader))
 	})
 }
 
@@ -195,4 +197,45 @@ func (f *fleet) loseBodies(route string) {
 			require.NoError(f, f.rdb.Del(f.Context(), key).Err())
 		}
 	}
+}
+
+func TestAHandoverNeedsOnlyTheGroupsOfItsInboxes(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.start(hooks("/hooks"), hooks("/far")).stop()
+		g := f.newGateway()
+		g.inject(farGroup, failWith(errNoAnswer))
+		g.start(hooks("/hooks/gh"), hooks("/far")).event("/hooks/gh", "e")
+		f.ranOnce("e")
+	})
+}
+
+func TestAnEarlierInboxIsLeftToTheGatewaysThatHaveItsRoute(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g := f.start(hooks("/"))
+		g.event("/gh", "a")
+		f.restart(g, hooks("/gh"))
+		rolledBack := f.start(hooks("/, retry-for: 1s"))
+		f.wait(registry.RenewEvery)
+		rolledBack.inject("Exchange", failWith(errNoAnswer))
+		e := rolledBack.event("/other", "b")
+		f.ranOnce("a")
+		entry, _ := f.entry(e)
+		require.Zero(f, entry.Failures, "the gateway that lacks its URL has taken it")
+		rolledBack.heal()
+		f.ranOnce("a", "b")
+	})
+}
+
+func TestAReplayInAnEarlierInboxBlocksNoneOfItsOrder(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g := f.start(hooks("/"))
+		first := g.event("/gh", "first", "Customer: 1")
+		f.setPaused(true, "/")
+		g.event("/gh", "second", "Customer: 1")
+		f.apply(inbox.Retry, first) // it goes behind the second, although it is older
+		f.restart(g, hooks("/gh"))
+		f.setPaused(false, "/")
+		f.wait(2 * time.Second)
+		f.got("first", "second", "first")
+	})
 }

@@ -35,13 +35,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // The methods of a fleet are what an operator can do and see.
 type fleet struct {
 	*testing.T
-	service *service
-	dir     string
-	options redis.Options // of the next gateway
-	rdb     *redis.Client
-	store   store.Store
-	events  sync.Map // the name of an event, by the keys of its records
-	log     lockedText
+	service  *service
+	dir      string
+	options  redis.Options // of the next gateway
+	embedded bool          // the next gateway takes the store for its own
+	rdb      *redis.Client
+	store    store.Store
+	events   sync.Map // the name of an event, by the keys of its records
+	log      lockedText
 }
 
 func withFleet(t *testing.T, play func(*fleet)) {

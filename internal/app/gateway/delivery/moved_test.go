@@ -20,9 +20,13 @@ func besideBilling(path string) []string { return []string{hooks(path), hooks("/
 
 // beginMove leaves an event as the first step of hapax inbox move does.
 func (f *fleet) beginMove(e inbox.Ref) {
+	f.mark(e, inbox.Dead, inbox.Ref{Route: "/billing", ID: "copy"})
+}
+
+// mark lets an event name its copy.
+func (f *fleet) mark(e inbox.Ref, state inbox.State, to inbox.Ref) {
 	entry, _ := f.entry(e)
-	parked := inbox.Mark{State: inbox.Dead, Problem: inbox.Ref{Route: "/billing", ID: "copy"}.Note()}
-	require.NoError(f, f.store.Inbox().SetAside(f.Context(), e.Route, e.ID, entry.Mark(), parked))
+	require.NoError(f, f.store.Inbox().SetAside(f.Context(), e.Route, e.ID, entry.Mark(), inbox.Mark{State: state, Problem: to.Note()}))
 }
 
 // forgetDelivered leaves an inbox as an eviction does.
@@ -53,6 +57,12 @@ func TestAMovedEventRunsOnce(t *testing.T) {
 			f.restart(g, besideBilling("/hooks/gh")...)
 			f.move("/hooks", "/hooks/gh")
 			f.setPaused(false, "/hooks/gh")
+		},
+		"it moves to another URL of that route": func(f *fleet, g *gateway) {
+			g = f.restart(g, besideBilling("/hooks/gh")...)
+			f.move("/hooks", "/hooks/gh/v2")
+			f.setPaused(false, "/hooks/gh")
+			g.event("/hooks/gh", "e")
 		},
 		"its copy is evicted": func(f *fleet, g *gateway) {
 			f.move("/hooks", "/billing")
@@ -109,6 +119,36 @@ func TestADuplicateWaitsForAnInterruptedMove(t *testing.T) {
 		f.ranOnce("other")
 		f.holds("/hooks/gh", states{waiting: 1, delivered: 1})
 		require.NotEmpty(f, f.lines("outcome=blocked .*run it again"))
+	})
+}
+
+func TestADuplicateIsSettledOnceItsEventHasACopy(t *testing.T) {
+	forEach(t, map[string]func(*fleet, *gateway, inbox.Ref){
+		"the move was interrupted after the copy": func(f *fleet, g *gateway, e inbox.Ref) {
+			f.mark(e, inbox.Dead, g.event("/billing", "copy"))
+		},
+		"the copy has the same id under another prefix": func(f *fleet, _ *gateway, e inbox.Ref) {
+			f.mark(e, inbox.Delivered, inbox.Ref{Route: "billing:/hooks", ID: e.ID})
+		},
+	}, func(f *fleet, move func(*fleet, *gateway, inbox.Ref)) {
+		g, e := f.withWaitingEvent()
+		move(f, g, e)
+		f.setPaused(false, "/hooks")
+		f.restart(g, besideBilling("/hooks/gh")...).event("/hooks/gh", "e")
+		f.holds("/hooks/gh", states{delivered: 1})
+		require.NotContains(f, f.service.bodies(), "e")
+	})
+}
+
+func TestAReplayRunsAlthoughADuplicateWasMoved(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g, duplicate := f.withWaitingEvent()
+		g = f.restart(g, besideBilling("/hooks/gh")...)
+		f.setPaused(false, "/hooks/gh")
+		e := g.event("/hooks/gh", "e")
+		f.beginMove(duplicate)
+		f.apply(inbox.Retry, e)
+		f.ranOnce("e", "e")
 	})
 }
 

@@ -13,6 +13,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 )
 
+// userOfV04 has the permissions from the manual of v0.4, which lack the registry.
+const userOfV04 = "~httpidem:* +dedup +limit +ping +info ~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del"
+
 func TestAWaitingEventIsSignedWithTheNewSecret(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		g := f.start(hooksWith("/", "a", "b"))
@@ -59,6 +62,29 @@ func TestAnEventOfAnotherServiceIsNotSignedUntilTheOperatorConfirmsIt(t *testing
 		g.reload(route, regexp.MustCompile(`confirm-change: secret-\w+`).FindString(f.log.String()))
 		f.wait(5 * time.Second)
 		f.got("ours", "theirs")
+	})
+}
+
+func TestEachEventOfTheEmbeddedStoreIsOurs(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.embedded = true
+		f.withForeignEvent(hooks("/"))
+		f.setPaused(false, "/")
+		f.ranOnce("theirs")
+	})
+}
+
+// PostgreSQL is such a store.
+func TestAStoreWithoutListsOfSecretsOrARegistryKnowsOnlyTheListedOnes(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		f.withForeignEvent(hooks("/")).stop()
+		f.useUser(userOfV04)
+		g := f.newGateway()
+		g.host.Store = struct{ inbox.Store }{g.host.Store}
+		g.start(hooks("/")).events("ours")
+		f.setPaused(false, "/")
+		f.ranOnce("ours")
+		require.NotEmpty(f, f.lines("sender_id=theirs outcome=blocked .*may be another service's"))
 	})
 }
 
@@ -119,8 +145,7 @@ func TestARotationWithTheUserOfV04(t *testing.T) {
 		"never together":   {[]step{{secrets: "a"}, {secrets: "c b"}, {secrets: "c"}}, false},
 		"another name":     {[]step{{service: "shop", secrets: "a b"}, {service: "staging", secrets: "b"}}, false},
 	}, func(f *fleet, c rotation) {
-		// These permissions are from the manual of v0.4, and lack the registry.
-		f.useUser("~httpidem:* +dedup +limit +ping +info ~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del")
+		f.useUser(userOfV04)
 		g := f.start(routeOf(c.steps[0]))
 		require.True(f, g.view.Load().Unfit)
 		f.setPaused(true, "/")

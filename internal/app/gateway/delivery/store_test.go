@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -186,8 +187,13 @@ func (s scriptedInbox) Tidy(ctx context.Context, route string, retention time.Du
 	return scripted(ctx, s.script, "Tidy", route, func() (int, error) { return s.Store.Tidy(ctx, route, retention) })
 }
 
+// Routes returns those of the other group if farGroup fails.
 func (s scriptedInbox) Routes(ctx context.Context) ([]inbox.Status, error) {
-	return scripted(ctx, s.script, "Routes", "", func() ([]inbox.Status, error) { return s.Store.Routes(ctx) })
+	all, err := scripted(ctx, s.script, "Routes", "", func() ([]inbox.Status, error) { return s.Store.Routes(ctx) })
+	if f, ok := s.faults.Load(farGroup); ok && err == nil {
+		return slices.DeleteFunc(all, func(s inbox.Status) bool { return groupOf(s.Route) == farGroup }), f.(fault)(ctx)
+	}
+	return all, err
 }
 
 func (s scriptedInbox) List(ctx context.Context, route string, f inbox.Filter, cursor string, limit int) ([]inbox.Entry, string, error) {

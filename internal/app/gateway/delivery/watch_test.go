@@ -79,6 +79,16 @@ func TestAGatewayWithoutInboxesLeavesTheStoreAlone(t *testing.T) {
 	})
 }
 
+func TestAnInboxWorksOnceItsUserHasGotAMissingPermission(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g := f.newGateway()
+		g.inject("Routes", failWith(replyError("NOPERM this user may not read the routes")))
+		g.start(hooks("/")).heal()
+		f.addUnannounced(g.eventFor("/", "e"))
+		f.ranOnce("e")
+	})
+}
+
 func TestDeliveredEventsAreForgottenAfterTheirRetention(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		g := f.start(hooks("/, retention: 1m, max-wait: 30s"))
