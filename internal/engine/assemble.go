@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"sync"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -39,6 +40,8 @@ func newResults(e *Engine) *resultset.Set {
 func assemble(e *Engine, claimed bool) {
 	o := &e.opts
 	e.loading.Store(true)
+	e.long = make(chan struct{})
+	e.noteLong = sync.OnceFunc(func() { close(e.long) })
 	e.journal = storelog.New(storelog.Options{Store: e.Store, Clock: e.Clock, Audit: o.Audit, Inline: o.Inline, Warnf: o.Warnf, Fatal: o.Fatal})
 	e.dir = datadir.NewDir(datadir.DirOptions{FS: o.FS, Path: o.Dir, Log: e.journal.Log, Results: e.results, Logf: o.Logf, Warnf: o.Warnf,
 		Claimed: claimed})

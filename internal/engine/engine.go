@@ -134,6 +134,8 @@ type Engine struct {
 	loading  atomic.Bool
 	done     atomic.Int64
 	total    atomic.Int64
+	long     chan struct{} // see LoadsLong
+	noteLong func()        // closes long once
 
 	loggedGone     atomic.Bool
 	dirCheckedNano atomic.Int64
@@ -210,6 +212,9 @@ func (e *Engine) Loading() bool {
 // in all. total is 0 until it is known, and grows when the log follows the snapshot. Safe
 // from any goroutine.
 func (e *Engine) Progress() (done, total int64) { return e.done.Load(), e.total.Load() }
+
+// LoadsLong returns a channel that is closed when Recover has found more than shortLoadBytes of data.
+func (e *Engine) LoadsLong() <-chan struct{} { return e.long }
 
 // Last returns the LSN of the last appended record.
 func (e *Engine) Last() journal.LSN { return e.journal.Last() }

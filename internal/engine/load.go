@@ -90,6 +90,7 @@ func (r *recovery) load(s *datadir.Snapshot) (err error) {
 // fill passes a snapshot to the empty store.
 func (r *recovery) fill(reader *snapshot.Reader) error {
 	e, info := r.e, reader.Info()
+	r.noteData(info.SizeBytes)
 	sink := &loadSink{e: e, loader: e.Store.NewLoader(info.HashSecrets), info: info}
 	sink.caches.New = func() any { return e.results.NewCache() }
 	defer sink.loader.Close()

@@ -24,6 +24,9 @@ const syncPeriod = time.Second
 // progressStep is how much is loaded between two log lines about the progress.
 const progressStep = 256 << 20 // bytes
 
+// shortLoadBytes take some milliseconds to load. Redis also reads so much before it first answers LOADING.
+const shortLoadBytes = 2 << 20
+
 // recovery is the state of one Recover.
 type recovery struct {
 	e      *Engine
@@ -35,6 +38,8 @@ type recovery struct {
 	bad    []string             // names of snapshots that could not be loaded
 	report wal.Report
 	lastT  int64
+
+	foundBytes int64 // see noteData
 
 	keepsExpired bool // see asStandalone
 }
@@ -166,6 +171,15 @@ func (r *recovery) fromDisk() error {
 	return nil
 }
 
+// noteData counts bytes that must be loaded. The sizes of the log's files do not tell, because they are allocated in advance.
+func (r *recovery) noteData(bytes int64) {
+	if r.foundBytes <= shortLoadBytes {
+		if r.foundBytes += bytes; r.foundBytes > shortLoadBytes {
+			r.e.noteLong()
+		}
+	}
+}
+
 // refuseGroup keeps a standalone server from serving slots whose operations other groups know, or have run since.
 func (r *recovery) refuseGroup() error {
 	o := r.e.Store.Ownership()
@@ -236,12 +250,16 @@ func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 	options.Applied = p.finish
 	startNano := e.Clock.MonoNano()
 	progress := e.progress("log", r.info.SizeBytes)
+	apply := func(lsn journal.LSN, tMilli int64, payload []byte) error {
+		r.noteData(int64(len(payload)))
+		return p.apply(lsn, tMilli, payload)
+	}
 	if !e.opts.Log {
 		r.report, err = wal.Inspect(options, func(f *wal.Found) error {
-			return p.apply(f.LSN, f.TMilli, f.Payload)
+			return apply(f.LSN, f.TMilli, f.Payload)
 		}, progress)
 	} else {
-		log, stopTick, err = r.openLog(options, p.apply)
+		log, stopTick, err = r.openLog(options, apply)
 	}
 	if p.removedKeys && errors.As(err, new(*shard.ApplyError)) {
 		return nil, nil, errExpiredEarly

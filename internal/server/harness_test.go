@@ -177,6 +177,10 @@ func (v variant) choose(s *setup) {
 func (l *lab) start() {
 	l.t.Helper()
 	require.NoError(l.t, l.srv.Listen())
+	l.serve()
+}
+
+func (l *lab) serve() {
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop
 	l.served = make(chan error, 1)

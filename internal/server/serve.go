@@ -12,7 +12,7 @@ import (
 // Serve runs the server until ctx ends, Stop is called, or a fatal error happens. An
 // orderly stop accepts no new connections, finishes the round, syncs and closes. A
 // poisoned log is an error (I8). If the store is not recovered yet, Serve recovers it,
-// and commands return LOADING until then. Call Listen before Serve, and close the
+// and during a long load, commands return LOADING. Call Listen before Serve, and close the
 // engine after it.
 func (s *Server) Serve(ctx context.Context) error {
 	if len(s.listeners) == 0 {
@@ -25,15 +25,16 @@ func (s *Server) Serve(ctx context.Context) error {
 	s.transport.Store(&t)
 	var recovered chan error
 	if s.eng.Loading() {
-		recovered = make(chan error, 1)
+		recovered = s.beginRecovery(ctx)
 	} else {
 		s.connectLog()
 	}
 	if err := t.Start(s.listeners); err != nil {
+		if recovered != nil { // the engine cannot be closed during recovery
+			s.eng.StopRecovery()
+			<-recovered
+		}
 		return err
-	}
-	if recovered != nil {
-		go func() { recovered <- s.recover() }()
 	}
 	stopLeaderPort := transport.ServeLeaderPort(s.instance, s.relay(), t, s.forLeader)
 	stopGroups := s.serveGroups()
@@ -94,6 +95,25 @@ func (s *Server) await(ctx context.Context, recovered chan error) error {
 			return s.instance.Err()
 		}
 	}
+}
+
+// beginRecovery returns when the store is loaded, or has proved to be large. The first clients wait in the listeners'
+// queues meanwhile, because many programs fail on LOADING, which Redis never answers with little data. A node of a cluster
+// must answer at once, because its recovery can depend on other nodes.
+func (s *Server) beginRecovery(ctx context.Context) (recovered chan error) {
+	recovered, ended := make(chan error, 1), make(chan struct{})
+	go func() {
+		defer close(ended)
+		recovered <- s.recover()
+	}()
+	if s.opts.Cluster == nil {
+		select {
+		case <-ended:
+		case <-s.eng.LoadsLong():
+		case <-ctx.Done():
+		}
+	}
+	return recovered
 }
 
 func (s *Server) recover() error {

@@ -15,6 +15,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -400,6 +403,44 @@ func TestServeRecoversAndAnswersMeanwhile(t *testing.T) {
 			return got == "+OK"
 		})
 	})
+}
+
+// The request waits at the port before the server has looked at its directory.
+func TestAServerWithLittleDataNeverAnswersLoading(t *testing.T) {
+	everywhere(t, func(t *testing.T, v variant) {
+		var disk *vfstest.Faulty
+		for _, request := range [][]string{{"PING"}, {"INCR", "a"}, {"INCR", "a"}} { // new, empty, and with a key
+			l := newLab(t, v.choose, func(s *setup) { s.files, s.loading = disk, true })
+			require.NoError(t, l.srv.Listen())
+			p := l.dial()
+			_, err := io.WriteString(p.Conn, strings.Join(request, " ")+"\r\n")
+			require.NoError(t, err)
+			l.serve()
+			reply, err := p.r.ReadString('\n')
+			require.NoError(t, err)
+			require.Regexp(t, `^(\+PONG|:[12])\r`, reply)
+			l.close()
+			disk, l.eng = l.fs, nil
+		}
+	})
+}
+
+func TestAServerWithMuchDataAnswersLoading(t *testing.T) {
+	for _, where := range []string{"in the log", "in a snapshot"} {
+		first := newLab(t)
+		require.Equal(t, "+OK\r\n", first.session().do("SET", "b", strings.Repeat("v", 3<<20)))
+		if where == "in a snapshot" {
+			require.NoError(t, first.eng.Snapshots.Take(cause.Save))
+		}
+		first.close()
+		first.eng = nil
+		asked := make(chan struct{})
+		first.fs.Inject(vfstest.Fault{Op: vfstest.OpRename, Path: datadir.ManifestName, Before: func() { <-asked }}) // the last step of a recovery
+		l := serve(t, variants()[0], func(s *setup) { s.files, s.loading = first.fs, true })
+		reply := l.dial().do("GET", "none")
+		close(asked)
+		require.Contains(t, reply, "-LOADING", where)
+	}
 }
 
 func TestOrderlyStop(t *testing.T) {
