@@ -50,5 +50,12 @@ func TestRueidisCaching(t *testing.T) {
 // node-redis caches what it reads. After another client changes a key, it returns the new value.
 func TestNodeCaching(t *testing.T) { runNode(t, "caching.js") }
 
-// The same with valkey-glide, which asks for the changes of all keys.
+// redis-py refuses to cache unless the server reports Redis 7.4. Debian's version has no cache.
+func TestRedisPyCaching(t *testing.T) {
+	t.Parallel()
+	python := harness.VenvPython(t)
+	harness.OutputOf(t, nil, python, "python/redis_caching.py", harness.Start(t, t.TempDir()).Port)
+}
+
+// valkey-glide asks for the changes of all keys.
 func TestGlideCaching(t *testing.T) { runNode(t, "glide.js", "caching") }

@@ -3,7 +3,8 @@ package command
 import "strconv"
 
 // Append appends one line of CLIENT LIST with all fields of Redis 7.2, in the same
-// order. Tools find the fields by name.
+// order. Tools find the fields by name. The field watch of Redis 7.4 is left out, because
+// go-redis 9.5.1 refuses a line that has it.
 func (ci *ClientInfo) Append(dst []byte) []byte {
 	num := func(name string, n int64) {
 		dst = append(append(dst, name...), '=')

@@ -3,6 +3,7 @@ package command
 import (
 	"math"
 
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/resp"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
@@ -44,11 +45,8 @@ type Ctx struct {
 	HLLSparseMaxBytes int64 // hll-sparse-max-bytes; 0 means the default
 
 	GivenEncodings *Encodings // nil means the defaults; read them with Encodings
+	RedisVersion   redisversion.Version
 }
-
-// RedisVersion is the version of Redis whose commands and replies Hapax follows. Clients
-// decide by it which commands they send. The version of Hapax is hapax_version in INFO.
-const RedisVersion = "7.2.4"
 
 // SetProto changes the protocol version, beginning with the reply to this command.
 func (c *Ctx) SetProto(version int) {

@@ -3,6 +3,7 @@ package command
 import (
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 	"github.com/hapaxkv/hapax/internal/base/latency"
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/notify/tracking"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -11,6 +12,8 @@ import (
 // Stats is what INFO and the metrics report, grouped by the part of the server that knows it. The server
 // fills it in, and packages admin and metrics format it.
 type Stats struct {
+	RedisVersion redisversion.Version
+
 	T int64 // when it was collected
 
 	Process   ProcessStats
@@ -69,6 +72,7 @@ type ClientStats struct {
 	Connected, Max            int64
 	Blocked, Timed            int64 // in a blocking command; of these, with a timeout
 	BlockingKeys, WatchedKeys int64 // for which a client waits; watched by one
+	Subscribed, Watching      int64 // to a channel or a pattern; a key
 	Tracking                  tracking.Size
 
 	PeakInputBytes, PeakOutputBytes int64 // the largest buffers of the last seconds
@@ -84,6 +88,7 @@ type PubSubStats struct {
 // ScriptStats describes the scripts and libraries that the server keeps.
 type ScriptStats struct {
 	Count, TextBytes int64
+	Evicted          int64 // scripts of EVAL that had to make space for newer ones
 	Libraries        shard.LibraryStats
 	LibraryBytes     int64 // what the libraries keep in their machine
 }

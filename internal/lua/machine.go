@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"runtime/debug"
+
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 )
 
 // Host is what a machine needs of the server.
@@ -43,6 +45,8 @@ type Limits struct {
 	Depth int
 	// WritableGlobals lets scripts create global variables, for Lua's own tests.
 	WritableGlobals bool
+	// RedisVersion is what scripts see in redis.REDIS_VERSION.
+	RedisVersion redisversion.Version
 }
 
 // DefaultLimits are for scripts of clients.

@@ -22,9 +22,9 @@ func (m *Machine) openRedis() {
 		"sha1hex": sha1Hex, "log": redisLog, "setresp": setResp,
 	})
 	m.register(t, moreRedisFunctions)
-	t.setText(constant("REDIS_VERSION"), constant(RedisVersion).value())
+	t.setText(constant("REDIS_VERSION"), constant(m.limits.RedisVersion.String()).value())
 	for name, n := range map[string]float64{
-		"REDIS_VERSION_NUM": redisVersionNumber,
+		"REDIS_VERSION_NUM": float64(m.limits.RedisVersion.Number()),
 		"LOG_DEBUG":         0, "LOG_VERBOSE": 1, "LOG_NOTICE": 2, "LOG_WARNING": 3,
 		"REPL_NONE": 0, "REPL_AOF": 1, "REPL_SLAVE": 2, "REPL_REPLICA": 2, "REPL_ALL": 3,
 	} {

@@ -1,10 +1,5 @@
 package lua
 
-// RedisVersion is the version of Redis that scripts see.
-const RedisVersion = "7.2.4"
-
-const redisVersionNumber = 0x070204
-
 // moreRedisFunctions are in redis too. Some have no effect here: a script's changes always reach the
 // log and the other nodes, and there is no debugger.
 var moreRedisFunctions = functions{

@@ -82,7 +82,7 @@ type process struct {
 }
 
 // programNames may stand before the arguments, as in the commands of some containers.
-var programNames = []string{"hapax-server", "redis-server"}
+var programNames = []string{"hapax-server", "redis-server", "valkey-server"}
 
 // main runs the program and returns its exit code.
 func (p *process) main() int {

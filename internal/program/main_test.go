@@ -1,13 +1,16 @@
 package program
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
@@ -129,10 +132,30 @@ func TestAuditFileInPlaceOfTheStores(t *testing.T) {
 
 // A container's command may begin with the program's name.
 func TestProgramNameBeforeTheArguments(t *testing.T) {
-	for _, name := range []string{"hapax-server", "redis-server", "/usr/local/bin/redis-server"} {
+	for _, name := range []string{"hapax-server", "redis-server", "valkey-server", "/usr/local/bin/redis-server"} {
 		code, _, stderr := run(t, nil, name, "--version")
 		require.Zero(t, code, stderr)
 	}
+}
+
+func TestClientsAndScriptsSeeOneVersionOfRedis(t *testing.T) {
+	const returnsBoth = "return redis.REDIS_VERSION .. string.format(' %x', redis.REDIS_VERSION_NUM)"
+	for _, c := range []struct {
+		args         []string
+		text, number string
+	}{{nil, "7.4.0", "70400"}, {[]string{"--redis-version", "7.2.4"}, "7.2.4", "70204"}, {[]string{"--redis-version", "8.4"}, "8.4.0", "80400"}} {
+		ctx, rdb := t.Context(), redis.NewClient(&redis.Options{Addr: serve(t, nil, c.args...).addr, ReadTimeout: time.Minute})
+		require.Contains(t, rdb.Info(ctx, "server").Val(), "redis_version:"+c.text+"\r\n")
+		require.Contains(t, fmt.Sprint(rdb.Do(ctx, "HELLO").Val()), "version:"+c.text)
+		require.Equal(t, c.text+" "+c.number, rdb.Eval(ctx, returnsBoth, nil).Val())
+		require.NoError(t, rdb.FunctionLoad(ctx, "#!lua name=l\nredis.register_function('f', function() "+returnsBoth+" end)").Err())
+		require.Equal(t, c.text+" "+c.number, rdb.FCall(ctx, "f", nil).Val())
+		require.ErrorContains(t, rdb.ConfigSet(ctx, "redis-version", "8.0").Err(), "immutable")
+		require.NoError(t, rdb.Close())
+	}
+	code, _, stderr := run(t, nil, "--redis-version", "8", "--check-config")
+	require.NotZero(t, code)
+	require.Contains(t, stderr, "such as 7.2.4 or 8.4")
 }
 
 func TestConfigurationFromStandardInput(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
@@ -82,7 +83,9 @@ func encodings(cfg *config.Config) *command.Encodings {
 
 // tunables returns the settings that may change while the server runs.
 func tunables(cfg *config.Config) session.Tunables {
+	redisVersion, _ := redisversion.Parse(cfg.Text("redis-version")) // config has checked it
 	return session.Tunables{
+		RedisVersion:       redisVersion,
 		Databases:          int(cfg.Int("databases")),
 		MaxClients:         int(cfg.Int("maxclients")),
 		TimeoutSec:         int(cfg.Int("timeout")),

@@ -170,6 +170,7 @@ func TestArgumentsOfTheContainersServer(t *testing.T) {
 		{"/hapax-server", []string{}},
 		{"/hapax-server /redis.conf --port 7000", []string{"/redis.conf", "--port", "7000"}},
 		{"/hapax-server redis-server /redis.conf", []string{"/redis.conf"}},
+		{"/hapax-server valkey-server /valkey.conf", []string{"/valkey.conf"}},
 		{"/sbin/docker-init -- /hapax-server /redis.conf", []string{"/redis.conf"}},
 		{"/hapax-server - --port 7000", nil},
 		{"/sbin/init splash", nil},

@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/command"
-	"github.com/hapaxkv/hapax/internal/lua"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/testkit/clustertest"
 )
@@ -179,9 +177,4 @@ func TestRightsInScripts(t *testing.T) {
 	require.Contains(t, s.do("EVAL", "return redis.call('DEL', 'mine:1')", "0"), "-ERR ACL failure in script: User ann has no permissions to run the 'del' command")
 	require.Equal(t, "*2\r\n:1\r\n$-1\r\n", s.do("EVAL", "return {redis.acl_check_cmd('GET', 'mine:1'), redis.acl_check_cmd('GET', 'other')}", "0"))
 	require.Equal(t, "-NOPERM No permissions to access a key\r\n", s.do("EVAL", "return 1", "1", "other"))
-}
-
-// Scripts see the version that INFO reports.
-func TestVersionInScripts(t *testing.T) {
-	require.Equal(t, command.RedisVersion, lua.RedisVersion)
 }

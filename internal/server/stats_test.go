@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"regexp"
 	"testing"
 	"time"
@@ -82,4 +83,28 @@ func TestAgeSurvivesASnapshot(t *testing.T) {
 	require.Contains(t, m.do("IDEM", "operation", "INFO"), "age_ms\r\n:90000\r\n")
 	require.Equal(t, ":1\r\n", m.do("DBSIZE"))
 	require.EqualValues(t, 1, l.eng.Snapshots.Status().LastKeys)
+}
+
+func TestTheFieldsThatRedis74HasAddedToInfo(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	m, subscriber, watcher := l.session(), l.session(), l.session()
+	want := func(lines ...string) {
+		t.Helper()
+		for _, line := range lines {
+			require.Contains(t, m.do("INFO"), "\r\n"+line+"\r\n")
+		}
+	}
+	subscriber.do("SUBSCRIBE", "a", "b")
+	watcher.do("WATCH", "a", "b")
+	for i := range 503 {
+		m.do("EVAL", fmt.Sprint("return ", i), "0")
+	}
+	want("pubsub_clients:1", "watching_clients:1", "total_watched_keys:2", "evicted_scripts:3",
+		"client_query_buffer_limit_disconnections:0", "client_output_buffer_limit_disconnections:0")
+	subscriber.do("UNSUBSCRIBE")
+	watcher.do("UNWATCH")
+	watcher.do("UNWATCH")
+	m.do("CONFIG", "RESETSTAT")
+	want("pubsub_clients:0", "watching_clients:0", "evicted_scripts:0")
 }

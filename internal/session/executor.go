@@ -108,6 +108,7 @@ func (ex *Executor) CountSent(n int) { ex.tally.Sent(n) }
 // tuneCommands copies the tunables that commands read into their context.
 func (ex *Executor) tuneCommands() {
 	ex.ctx.OnlyNode = ex.tun.OnlyNode
+	ex.ctx.RedisVersion = ex.tun.RedisVersion
 	ex.ctx.Databases = cmp.Or(ex.tun.Databases, ex.instance.Engine.Store.Databases())
 	ex.ctx.ProtectRecords = ex.tun.ProtectRecords
 	ex.ctx.OutageRules = ex.tun.outageRules()

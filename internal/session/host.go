@@ -97,6 +97,7 @@ func (h host) Rewrite() error {
 func (h host) ResetStats() {
 	h.ex.tally.Publish(h.ex.tx)
 	h.ex.instance.totals.Reset()
+	h.ex.instance.scripts.ResetStats()
 	h.ex.instance.Server.ResetStats()
 }
 

@@ -117,7 +117,7 @@ func (c *Instance) Init(t Tunables) {
 		c.Users = acl.NewUsers(all.Commands.Catalog())
 	}
 	c.watches.Heard, c.keyWaits.Heard = &c.heard, &c.heard
-	c.scripts.Init(&c.scriptRun)
+	c.scripts.Init(&c.scriptRun, t.RedisVersion)
 	c.caches = tracking.NewTable(&c.heard, c.findTracking)
 	c.Retune(t)
 }

@@ -17,10 +17,10 @@ func (h host) Stats() *command.Stats {
 // AddStats fills in what INFO tells about clients, commands and the counters.
 func (c *Instance) AddStats(st *command.Stats) {
 	st.Clients.Max, st.Clients.IdleBufferBytes = int64(c.Tunables().MaxClients), c.requests.IdleBytes()
-	st.Traffic.Percentiles = c.Tunables().Percentiles
+	st.RedisVersion, st.Traffic.Percentiles = c.Tunables().RedisVersion, c.Tunables().Percentiles
 	st.Clients.BlockingKeys, st.Clients.WatchedKeys = c.keyWaits.Count(), c.watches.Count()
 	st.PubSub.Channels, st.PubSub.Patterns = int64(c.hub.Count(hub.Channel)), int64(c.hub.Count(hub.Pattern))
-	st.Clients.Tracking = c.caches.Size()
+	st.Clients.Tracking, st.Clients.Watching = c.caches.Size(), c.watches.Watchers()
 	st.PubSub.ShardChannels = int64(c.hub.Count(hub.ShardChannel))
 	if c.Cluster != nil {
 		v := c.Cluster.View()
@@ -45,5 +45,8 @@ func (r *registry) addStats(st *command.Stats) {
 		st.Clients.PeakInputBytes = max(st.Clients.PeakInputBytes, int64(p.input))
 		st.Clients.PeakOutputBytes = max(st.Clients.PeakOutputBytes, int64(p.outputLen))
 		st.Clients.MemoryBytes += int64(sessionBytes + p.input + p.inputFree + p.outputCap)
+		if p.subscribed() {
+			st.Clients.Subscribed++
+		}
 	}
 }

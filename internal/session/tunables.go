@@ -3,6 +3,7 @@ package session
 import (
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -11,7 +12,8 @@ import (
 
 // Tunables can change while the server runs (CONFIG SET), through Retune.
 type Tunables struct {
-	Databases          int // that commands may use. 0: all of the store
+	Databases          int                  // that commands may use. 0: all of the store
+	RedisVersion       redisversion.Version // it must not change, because scripts keep the first one
 	MaxClients         int
 	TimeoutSec         int
 	TCPKeepaliveSec    int

@@ -121,7 +121,7 @@ func TestInfoValues(t *testing.T) {
 	}
 	text := h.Reply("INFO", "all").(string)
 	for _, want := range []string{
-		"redis_version:" + command.RedisVersion + "\r\n", "hapax_version:0.9\r\n", "uptime_in_days:2\r\n", "connected_clients:3\r\n",
+		"redis_version:7.4.0\r\n", "hapax_version:0.9\r\n", "uptime_in_days:2\r\n", "connected_clients:3\r\n",
 		"used_memory:1536\r\nused_memory_human:1.50K\r\n", "used_memory_rss_human:3.00G\r\n",
 		"used_memory_peak_perc:50.00%\r\n", "maxmemory_human:100B\r\n", "used_cpu_user:1.500000\r\n",
 		"go_gc_cycles:4\r\ngo_gc_cpu_usec:50000\r\ngo_gc_cpu_perc:2.50%\r\n",

@@ -139,7 +139,7 @@ func greet(c *command.Ctx) {
 	o.BulkString("server")
 	o.BulkString("redis")
 	o.BulkString("version")
-	o.BulkString(command.RedisVersion)
+	o.BulkString(c.RedisVersion.String())
 	o.BulkString("proto")
 	o.Int(int64(max(c.Sess.Proto, 2))) // 0 means RESP2
 	o.BulkString("id")

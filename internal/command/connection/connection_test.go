@@ -47,7 +47,7 @@ func TestHello(t *testing.T) {
 	hello = h.Reply("HELLO", "3", "SETNAME", "me")
 	require.IsType(t, commandtest.ReplyMap{}, hello, "the reply is in the new protocol already")
 	require.Equal(t, commandtest.ReplyMap{
-		"server", "redis", "version", command.RedisVersion, "proto", int64(3), "id", int64(42),
+		"server", "redis", "version", "7.4.0", "proto", int64(3), "id", int64(42),
 		"mode", "standalone", "role", "master", "modules", []any{},
 	}, hello)
 	require.Equal(t, "me", h.Sess.Name)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/lua"
 	"github.com/hapaxkv/hapax/internal/resp"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -97,7 +98,7 @@ func (s *Set) run(code string, others []*Library) (lua.Registry, error) {
 
 // Examine runs a library without a server, and returns it as a store keeps it.
 func Examine(code string) (*shard.Library, error) {
-	s := NewSet(new(nobody), lua.DefaultLimits.MemoryBytes)
+	s := NewSet(new(nobody), lua.DefaultLimits.MemoryBytes, redisversion.Default)
 	c := s.NewChange(Append)
 	if err := c.Add(code); err != nil {
 		return nil, err

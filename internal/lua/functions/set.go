@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/lua"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
@@ -22,9 +23,9 @@ type Set struct {
 }
 
 // NewSet returns an empty set. memoryBytes limits each run, and what all libraries keep between runs.
-func NewSet(host lua.Host, memoryBytes int) *Set {
+func NewSet(host lua.Host, memoryBytes int, version redisversion.Version) *Set {
 	s := &Set{host: timedHost{Host: host}, limits: lua.DefaultLimits}
-	s.limits.MemoryBytes = memoryBytes
+	s.limits.MemoryBytes, s.limits.RedisVersion = memoryBytes, version
 	s.start()
 	return s
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/lua"
 	"github.com/hapaxkv/hapax/internal/resp"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -43,7 +44,7 @@ func (f *follower) Log(_ int, text string) { f.logged += text }
 
 func newFollower(t *testing.T) *follower {
 	f := &follower{t: t, store: shard.NewStore(shard.Options{})}
-	f.set = NewSet(f, limitBytes)
+	f.set = NewSet(f, limitBytes, redisversion.Default)
 	t.Cleanup(func() { f.store.Close() })
 	return f
 }

@@ -24,8 +24,9 @@ const watchedBytes = 500
 type Watches struct {
 	Heard *shard.Slots // counts each watch, so that the store reports its slot. Set it before the first use
 
-	mu sync.Mutex
-	by map[dbKey]map[*Watcher]struct{}
+	mu       sync.Mutex
+	by       map[dbKey]map[*Watcher]struct{}
+	watchers int64 // that watch a key
 }
 
 // Count returns the number of watched keys.
@@ -33,6 +34,13 @@ func (w *Watches) Count() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return int64(len(w.by))
+}
+
+// Watchers returns the number of clients that watch a key.
+func (w *Watches) Watchers() int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.watchers
 }
 
 // Add makes who watch a key, whose shard tx has locked. If the keys of who would take more than limitBytes, it
@@ -52,6 +60,7 @@ func (w *Watches) Add(who *Watcher, tx *shard.Tx, db int, key []byte, limitBytes
 	defer w.mu.Unlock()
 	if who.keys == nil {
 		who.keys = make(map[dbKey]int)
+		w.watchers++
 	}
 	_, who.keys[k] = k.peek(tx)
 	if w.by == nil {
@@ -80,6 +89,7 @@ func (w *Watches) Remove(who *Watcher) {
 			delete(w.by, k)
 		}
 	}
+	w.watchers--
 	who.keys, who.sizeBytes = nil, 0
 	who.dirty.Store(false)
 }

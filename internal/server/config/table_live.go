@@ -1,5 +1,7 @@
 package config
 
+import "github.com/hapaxkv/hapax/internal/base/redisversion"
+
 // The directives that have an effect.
 
 func networkGroup() *group {
@@ -48,6 +50,7 @@ func generalGroup() *group {
 		rows: []directive{
 			number("databases", "16", 1, maxInt32, "Number of databases for SELECT.").immutable(),
 			str("dir", ".", "Directory of the log and the snapshots. It is created if it does not exist. Only one server at a time can use it.").guarded().atStart(),
+			str("redis-version", redisversion.Default.String(), "The version of Redis that [clients are told](commands/connection.md#hello-client), such as `7.2.4` or `8.4`. It changes no command. Give all nodes the same.").immutable().checked(checkRedisVersion),
 			choice("loglevel", "notice", "Log messages of this level and above.", "debug", "verbose", "notice", "warning", "nothing"),
 			choice("log-format", "text", "Format of the server's messages. `text`: lines like those of Redis. `json` and `logfmt`: the fields `time`, `level`, `msg` and `pid`. `legacy` is Valkey's name for `text`.", "text", "json", "logfmt", "legacy").immutable(),
 			str("logfile", "", "File for the server's messages. Empty: standard output.").immutable(),
@@ -60,6 +63,11 @@ func generalGroup() *group {
 			number("shutdown-timeout", "10", 0, maxInt32, "No effect. At shutdown, clients have one second to read their last replies."),
 		},
 	}
+}
+
+func checkRedisVersion(value string) error {
+	_, err := redisversion.Parse(value)
+	return err
 }
 
 func durabilityGroup() *group {

@@ -52,6 +52,7 @@ func (rt *Runtime) ByText(text []byte, memoryBytes int64) (*Script, error) {
 		delete(rt.bySHA, oldest.Name)
 		delete(rt.byText, oldest.text)
 		rt.textBytes.Add(-int64(len(oldest.text)))
+		rt.evicted.Add(1)
 	}
 	rt.count.Store(int64(len(rt.bySHA)))
 	return sc, nil

@@ -25,7 +25,7 @@ func (idleHost) Compiled(int)      {}
 
 func newRuntime() *Runtime {
 	rt := &Runtime{}
-	rt.Init(idleHost{})
+	rt.Init(idleHost{}, 0)
 	return rt
 }
 

@@ -11,7 +11,7 @@ import (
 func (rt *Runtime) WithLibraries(stored *shard.Libraries, memoryBytes int64, use func(*functions.Set) error) error {
 	if rt.libraries == nil || rt.libraries.MemoryBytes() != int(memoryBytes) {
 		rt.stopLibraries()
-		rt.libraries = functions.NewSet(rt.host, int(memoryBytes))
+		rt.libraries = functions.NewSet(rt.host, int(memoryBytes), rt.version)
 	}
 	rt.ofLibrary.Store(true)
 	rt.stage.Store(scriptReads)

@@ -6,6 +6,7 @@ import (
 	"container/list"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/lua"
 	"github.com/hapaxkv/hapax/internal/lua/functions"
@@ -22,12 +23,13 @@ type Host interface {
 }
 
 // Runtime holds the scripts of a server, and runs one at a time. The caller guards it with a lock: that of the
-// first shard. Only AddStats and the methods of Activity are safe without it.
+// first shard. Only AddStats, ResetStats and the methods of Activity are safe without it.
 //
 // Methods that may need a machine take script-max-memory. A machine with another limit is replaced.
 type Runtime struct {
 	Activity
-	host Host
+	host    Host
+	version redisversion.Version
 
 	machine     *lua.Machine // nil until the first script
 	memoryBytes int64        // its limit
@@ -39,7 +41,7 @@ type Runtime struct {
 
 	libraries *functions.Set // with a machine of its own; nil until its first use
 
-	count, textBytes, libraryBytes atomic.Int64 // for AddStats
+	count, textBytes, libraryBytes, evicted atomic.Int64 // for AddStats
 }
 
 // Script is a text that was compiled once without an error, or a function of a library.
@@ -56,7 +58,7 @@ type Script struct {
 }
 
 // Init must be called before the first use.
-func (rt *Runtime) Init(host Host) { rt.host = host }
+func (rt *Runtime) Init(host Host, version redisversion.Version) { rt.host, rt.version = host, version }
 
 // Machine returns the machine that runs sc.
 func (rt *Runtime) Machine(sc *Script) *lua.Machine {
@@ -90,7 +92,7 @@ func (rt *Runtime) startMachine(memoryBytes int64) {
 	}
 	if rt.machine == nil {
 		limits := lua.DefaultLimits
-		limits.MemoryBytes = int(memoryBytes)
+		limits.MemoryBytes, limits.RedisVersion = int(memoryBytes), rt.version
 		rt.machine, rt.memoryBytes = lua.New(rt.host, limits), memoryBytes
 	}
 }
@@ -104,4 +106,8 @@ func (rt *Runtime) stopMachine() {
 // AddStats fills in what the runtime keeps.
 func (rt *Runtime) AddStats(st *command.ScriptStats) {
 	st.Count, st.TextBytes, st.LibraryBytes = rt.count.Load(), rt.textBytes.Load(), rt.libraryBytes.Load()
+	st.Evicted = rt.evicted.Load()
 }
+
+// ResetStats is for CONFIG RESETSTAT.
+func (rt *Runtime) ResetStats() { rt.evicted.Store(0) }

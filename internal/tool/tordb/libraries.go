@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/redisversion"
 	"github.com/hapaxkv/hapax/internal/lua"
 	"github.com/hapaxkv/hapax/internal/lua/functions"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -102,7 +103,7 @@ func (p *porting) checkGlobals(o *lua.Outline) {
 		}
 	}
 	if slices.Contains(o.Fields, "REDIS_VERSION") || slices.Contains(o.Fields, "REDIS_VERSION_NUM") {
-		p.note("reads the version of Redis, which is %s in Hapax", lua.RedisVersion)
+		p.note("reads the version of Redis, which is %s in Hapax, unless you set redis-version", redisversion.Default)
 	}
 }
 
