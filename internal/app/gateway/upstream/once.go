@@ -1,7 +1,9 @@
 package upstream
 
 import (
+	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -38,6 +40,8 @@ type Options struct {
 	Log     *slog.Logger  // needed with Probe
 	// SignOfProxy returns the name of a header of a response that shows a proxy, or "".
 	SignOfProxy func(http.Header) string
+	// Dial, if set, takes the place of the network, for tests on a clock of their own. It must return a syscall.Conn.
+	Dial func(context.Context) (net.Conn, error)
 }
 
 // NewOnce connects when it is first used.

@@ -30,7 +30,7 @@ type wireKey struct{}
 
 // dial returns a new connection that is reserved for one request.
 func (o *Once) dial(ctx context.Context) (_ *connection, err error) {
-	c := &connection{wire: &wire{held: true, firstRead: make(chan error, 1)}}
+	c := &connection{wire: &wire{held: true, ownDial: o.options.Dial, firstRead: make(chan error, 1)}}
 	c.ClientConn, err = o.transport.NewClientConn(context.WithValue(untraced{ctx}, wireKey{}, c.wire), o.service.Scheme(), o.service.hostPort())
 	if err != nil {
 		_ = c.wire.release()

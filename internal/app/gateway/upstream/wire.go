@@ -19,6 +19,8 @@ type wire struct {
 	heads heads // only with HTTP/1
 	held  bool  // Close leaves the socket open until release, so that ending can examine it
 
+	ownDial func(context.Context) (net.Conn, error) // see Options.Dial
+
 	firstRead chan error // if set, it gets the result of the first read
 
 	closed atomic.Bool // by the gateway
@@ -38,9 +40,12 @@ var dialer = net.Dialer{Timeout: connectTimeout}
 
 func (w *wire) dial(ctx context.Context, socket, hostPort string) (_ net.Conn, err error) {
 	w.unix = socket != ""
-	if w.unix {
+	switch {
+	case w.ownDial != nil:
+		w.Conn, err = w.ownDial(ctx)
+	case w.unix:
 		w.Conn, err = dialSocket(ctx, socket)
-	} else {
+	default:
 		w.Conn, err = dialer.DialContext(ctx, "tcp", hostPort)
 	}
 	if err != nil {
