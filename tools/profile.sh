@@ -13,7 +13,8 @@ export PROFILES
 trap 'rm -rf "$PROFILES"' EXIT
 server=$PROFILES/hapax-server
 go build -trimpath -pgo=off -tags profile -o "$server" ./cmd/server
-go build -trimpath -pgo=off -tags profile -o "$PROFILES/hapax" ./cmd/hapax
+echo '{"Replace": {"cmd/hapax/profile.go": "cmd/server/profile.go"}}' >"$PROFILES/overlay.json"
+go build -trimpath -pgo=off -tags profile -overlay "$PROFILES/overlay.json" -o "$PROFILES/hapax" ./cmd/hapax
 go -C bench build -o "$PROFILES/bench" .
 run() { "$PROFILES/bench" -hapax "$server" -before "$server" -reps 1 -runs 1 -keys "${3:-200000}" -only "$1" -seconds "$2" >/dev/null; }
 run 'Lasting loads: IDEM P16' 0.5 150000

@@ -20,7 +20,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 	"github.com/hapaxkv/hapax/internal/base/coredump"
-	"github.com/hapaxkv/hapax/internal/base/profiling"
 	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/program"
 	"github.com/hapaxkv/hapax/internal/tool/subcommand"
@@ -49,6 +48,9 @@ func usageError(format string, args ...any) error {
 	return exitError{exitUsage, fmt.Errorf(format, args...)}
 }
 
+// exit is replaced in the build of tools/profile.sh.
+var exit = os.Exit
+
 func main() {
 	coredump.EnforceLimit()
 	progname.SetInHapax(true)
@@ -58,7 +60,7 @@ func main() {
 	logging.Disable() // go-redis would print each failed try; the commands report the final error
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the program at once
-	profiling.Exit(execute(ctx, newRoot()))
+	exit(execute(ctx, newRoot()))
 }
 
 func newRoot() *cobra.Command {

@@ -13,11 +13,15 @@
 package main
 
 import (
-	"github.com/hapaxkv/hapax/internal/base/profiling"
+	"os"
+
 	"github.com/hapaxkv/hapax/internal/program"
 )
 
 // version replaces release.Version if the linker sets it, as for make VERSION=….
 var version string
 
-func main() { profiling.Exit(program.Main(version)) }
+// exit is replaced by profile.go.
+var exit = os.Exit
+
+func main() { exit(program.Main(version)) }

@@ -11,16 +11,12 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/connlimit"
 )
-
-// Exit ends the process. A build with the tag profile first writes its CPU profile.
-var Exit = os.Exit
 
 const (
 	root           = "/debug/pprof/"

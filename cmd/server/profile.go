@@ -1,6 +1,6 @@
 //go:build profile
 
-package profiling
+package main
 
 import (
 	"log"
@@ -17,7 +17,7 @@ func init() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	Exit = func(code int) {
+	exit = func(code int) {
 		pprof.StopCPUProfile()
 		os.Exit(code)
 	}
