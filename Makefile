@@ -56,7 +56,7 @@ QUICKLY  = $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 CHECKS   = test test-programs test-e2e test-tagged test-modules test-python test-js test-java test-others test-long test-long-e2e \
 	test-outage test-kubernetes test-kotlin test-rust test-dotnet test-artefacts vulncheck prove fuzz cross race e2e-race kill sim \
 	test-arm64 test-architectures pictures lint-go lint-clients lint-rust lint-scripts fmt-go fmt
-CHECKS  += test-csharp test-llama test-bullmq-trial test-celery-trial test-go-at test-python-at test-js-at test-java-at test-across
+CHECKS  += test-csharp test-llama test-bullmq-trial test-celery-trial test-workflows test-go-at test-python-at test-js-at test-java-at test-across
 .PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts release-parts weekly-parts lint
 $(CHECKS): export GOFLAGS = $(QUICKLY)
 export PATH := $(shell tools/test-cache.sh)/bin:$(PATH):/usr/sbin:/sbin
@@ -138,7 +138,7 @@ in_parts = $(foreach i,$(shell seq $(2)),'$(1) PART=$(i)/$(2)')
 at_end   = $(foreach library,go python js java,'test-$(library)-at END=$(1)')
 NIGHTLY  = test-others $(call in_parts,test-long,2) $(call in_parts,test-long-e2e,2) test-outage test-kubernetes test-kotlin \
 	$(call at_end,oldest) $(call at_end,newest) test-across \
-	test-bullmq-trial test-celery-trial test-rust test-dotnet test-llama test-artefacts vulncheck fuzz cross \
+	test-bullmq-trial test-celery-trial test-workflows test-rust test-dotnet test-llama test-artefacts vulncheck fuzz cross \
 	$(call in_parts,test-arm64,4) test-architectures $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove SINCE=last-release,5)
 
 test-others test-long test-long-e2e test-architectures e2e-race kill: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
@@ -203,6 +203,10 @@ test-celery-trial: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
 test-celery-trial: ## the same jobs and faults in Celery with and without Hapax; TRIAL_SEEDS=N, and TRIAL_RELEASE=v0.8 for a release
 	$(HAS_DEPS)
 	$(IN_MEMORY) TRIAL_SEEDS=$(or $(TRIAL_SEEDS),120) clients/python/check.sh test tests/test_celery_trial.py
+
+test-workflows: ## payments in Temporal, LangGraph, DBOS and MCP, under timeouts, deploys and kills
+	$(HAS_DEPS)
+	$(IN_MEMORY) clients/python/check.sh test-workflows
 
 test-kotlin: ## the Java library, called from Kotlin
 	$(HAS_DEPS)

@@ -19,6 +19,7 @@ groups_of() {
 	test-js | test-bullmq-trial) echo node python redis ;;
 	test-python) echo python node postgres redis ;;
 	test-celery-trial) echo python redis rabbitmq ;;
+	test-workflows) echo python runtimes ;;
 	test-java | test-kotlin | lint-clients) echo java node python ;;
 	test-clients) echo java node python postgres redis ;;
 	lint-scripts) echo node python rust linters ;;

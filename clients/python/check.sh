@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# check.sh which [END] | test [ARGUMENT...] | test-at END [ARGUMENT...] | test-across | lint | wheel DIRECTORY [VERSION]
+# check.sh which [END] | test [ARGUMENT...] | test-at END [ARGUMENT...] | test-across | test-workflows | lint | wheel DIRECTORY [VERSION]
 #
 # Each action first installs the packages that it needs into a venv. Without an END, that takes python3 3.11 or later.
 # END is oldest, newest or latest. It takes Python, PostgreSQL and the frameworks from tools/versions.txt.
-# `which` prints the Python of the tests' venv. The arguments of `test` and `test-at` go to pytest.
+# `which` prints the Python of the tests' venv. Further arguments of `test`, `test-at` and `test-workflows` go to pytest.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 tools=$here/../../tools
@@ -72,6 +72,14 @@ test-across) # what one end has stored replays at the other
 	newest=$(venv_at newest)
 	cd "$here"
 	OLDEST_PYTHON=$oldest NEWEST_PYTHON=$newest "$python" -m pytest -q tests/across_ends.py
+	;;
+test-workflows)
+	python=$(venv workflows)
+	temporal=$("$tools/runtime.sh" newest temporalio-cli)
+	cd "$here"
+	# The trials mostly wait for timeouts and leases. No plugin loads by itself, because LangSmith brings one.
+	PATH=$temporal:$PATH PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 "$python" -m pytest -q -p xdist -n8 --dist=worksteal \
+		tests/with_engines.py "${@:2}"
 	;;
 lint)
 	python=$(venv test)

@@ -44,9 +44,11 @@ def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
             impatient = asyncio.create_task(session.call_tool("pay_invoice", {"invoice": 10, "amount": 5}))
             await bank_has_it.wait()
             impatient.cancel()  # the SDK then cancels the tool
+            await asyncio.sleep(0)
+            await session.list_tools()  # the server has now read the cancellation
+            bank_answers.set()
             with pytest.raises(asyncio.CancelledError):
                 await impatient
-        bank_answers.set()
         assert await pay(10, 5) == {"id": "transfer-4", "amount": "5"}
 
     loop.run_until_complete(agent())
