@@ -2,7 +2,11 @@
 // function once for a key, and gives its value to every later call:
 //
 //	once := hapax.New(redis.NewClient(&redis.Options{Addr: "localhost:6379", ContextTimeoutEnabled: true}))
-//	pay := func(ctx context.Context, op *hapax.Operation) (any, error) { return charge(ctx, op.ID, 5) }
+//	pay := func(ctx context.Context, op *hapax.Operation) (any, error) {
+//		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second) // finish even if the caller gives up
+//		defer cancel()
+//		return charge(ctx, op.ID, 5)
+//	}
 //	result, err := once.Run(ctx, "order-7", pay, hapax.RunOptions{Fingerprint: map[string]int{"amount": 5}})
 //
 // docs/go.md describes Run. Package hapaxtest has a store for unit tests of such code.

@@ -127,6 +127,9 @@ var runErrors = map[operation.Outcome]error{
 // If fn returns an error or panics, this call gets that, and [RunOptions.Mode] decides about later calls. If
 // fn knows that it had no effect, it should call [Operation.Release] first.
 //
+// The context of fn ends with ctx, and when another attempt may run. To let a payment finish, give it
+// [context.WithoutCancel] and a timeout inside fn. Do not do that to ctx, or fn can begin after a shutdown.
+//
 // Even the first call gets the value as JSON. If JSON would lose an exported field of the value, or all its fields,
 // every call gets [ErrNotReplayable], although fn has run. For Protobuf, return the result of protojson.Marshal as a
 // json.RawMessage, because encoding/json cannot decode a oneof. Read it with protojson.Unmarshal(result.Value,

@@ -33,7 +33,7 @@ type consumer struct {
 	reconcileAfter time.Duration
 }
 
-func (c consumer) pay(body []byte) error {
+func (c consumer) pay(ctx context.Context, body []byte) error {
 	var payment struct {
 		Order string
 		Cents int64
@@ -41,10 +41,8 @@ func (c consumer) pay(body []byte) error {
 	if json.Unmarshal(body, &payment) != nil || payment.Order == "" || payment.Cents <= 0 {
 		return errBadMessage
 	}
-	// A shutdown must not cancel the call to the bank, or its outcome would be unknown.
-	ctx := context.Background()
 	_, err := c.client.Run(ctx, "pay:"+payment.Order, func(ctx context.Context, op *hapax.Operation) (any, error) {
-		return c.bank.pay(ctx, op.ID, payment.Cents)
+		return c.bank.pay(context.WithoutCancel(ctx), op.ID, payment.Cents) // it has a timeout, and must outlast a shutdown
 	}, hapax.RunOptions{
 		Fingerprint:    map[string]any{"cents": payment.Cents},
 		Retention:      14 * 24 * time.Hour,
@@ -55,8 +53,8 @@ func (c consumer) pay(body []byte) error {
 	return err
 }
 
-func (c consumer) handle(delivery amqp.Delivery) error {
-	err := c.pay(delivery.Body)
+func (c consumer) handle(ctx context.Context, delivery amqp.Delivery) error {
+	err := c.pay(ctx, delivery.Body)
 	switch {
 	case err == nil, errors.Is(err, hapax.ErrNotReplayable):
 		log.Printf("done: %q", delivery.Body)
@@ -118,7 +116,7 @@ func consume(ctx context.Context) error {
 	var handlers sync.WaitGroup
 	for delivery := range deliveries {
 		handlers.Go(func() {
-			if err := c.handle(delivery); err != nil {
+			if err := c.handle(ctx, delivery); err != nil {
 				log.Printf("the message will come again: %v", err)
 			}
 		})

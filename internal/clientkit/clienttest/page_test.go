@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -43,6 +44,8 @@ type Receipt struct{ Payment string }
 
 func Pay(ctx context.Context, client *hapax.Client, order Order) (receipt Receipt, err error) {
 	result, err := client.Run(ctx, "order:"+order.ID, func(ctx context.Context, op *hapax.Operation) (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second) // finish even if the caller gives up
+		defer cancel()
 		payment, err := chargeCard(ctx, op.ID+"-"+order.Card, order) // the provider's idempotency key
 		if errors.Is(err, errDeclined) {
 			op.Release() // nothing was done, so the next call runs
@@ -55,11 +58,31 @@ func Pay(ctx context.Context, client *hapax.Client, order Order) (receipt Receip
 	return receipt, err
 }
 
-func chargeCard(_ context.Context, key string, order Order) (string, error) {
+// duringThePayment is the context's key of a function that chargeCard calls.
+type duringThePayment struct{}
+
+func chargeCard(ctx context.Context, key string, order Order) (string, error) {
 	if order.Card == "empty" {
 		return "", errDeclined
 	}
-	return fmt.Sprint(key, hapax.NewToken()), nil
+	if event, ok := ctx.Value(duringThePayment{}).(context.CancelFunc); ok {
+		event()
+	}
+	return fmt.Sprint(key, hapax.NewToken()), ctx.Err()
+}
+
+func TestThePagesPaymentOutlivesItsCaller(t *testing.T) {
+	client, order := hapaxtest.NewStore(t).Client(), Order{"7", 500, "visa"}
+	ctx, giveUp := context.WithCancel(t.Context())
+	first, err := Pay(context.WithValue(ctx, duringThePayment{}, giveUp), client, order)
+	require.NoError(t, err)
+	require.Error(t, ctx.Err())
+	again, err := Pay(t.Context(), client, order)
+	require.NoError(t, err)
+	require.Equal(t, first, again)
+
+	_, err = Pay(ctx, client, Order{"8", 500, "visa"})
+	require.ErrorIs(t, err, context.Canceled, "no payment begins after the cancellation")
 }
 
 func TestThePagePaysOnce(t *testing.T) {

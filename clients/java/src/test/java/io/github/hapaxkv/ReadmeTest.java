@@ -2,10 +2,17 @@ package io.github.hapaxkv;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
+import com.sun.net.httpserver.HttpServer;
 import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse.BodyHandlers;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -37,6 +44,51 @@ class ReadmeTest {
       boolean allowed = hapax.commands().limit("user:7", 10, Duration.ofMinutes(1)).allowed();
       assertTrue(first && allowed);
       hapax.close();
+    }
+  }
+
+  @Test
+  void aPaymentThatJoinsOutlastsAnInterrupt() throws Exception {
+    Thread worker = Thread.currentThread();
+    HttpServer bank = HttpServer.create(new InetSocketAddress(Kit.HOST, 0), 0);
+    bank.createContext(
+        "/",
+        exchange -> {
+          worker.interrupt();
+          if (exchange.getRequestURI().getPath().equals("/answered")) {
+            exchange.sendResponseHeaders(200, 1);
+            exchange.getResponseBody().write('7');
+            exchange.close();
+          }
+        });
+    bank.start();
+    HttpClient http = HttpClient.newHttpClient();
+    URI uri = URI.create("http://" + Kit.HOST + ":" + bank.getAddress().getPort());
+    HttpRequest request = HttpRequest.newBuilder(uri.resolve("/answered")).build();
+    HttpRequest slow = HttpRequest.newBuilder(uri.resolve("/slow")).build();
+    RunOptions<String> options = RunOptions.builder(Codec.string()).build();
+    try (Hapax hapax = Hapax.create(new MemoryStore())) {
+      hapax.run(
+          "joins",
+          Fingerprint.none(),
+          options,
+          op -> http.sendAsync(request, BodyHandlers.ofString()).join().body());
+      assertTrue(Thread.interrupted());
+      assertEquals("7", hapax.run("joins", Fingerprint.none(), options, op -> "again").value());
+
+      assertThrows(
+          InterruptedException.class,
+          () ->
+              hapax.run(
+                  "sends",
+                  Fingerprint.none(),
+                  options,
+                  op -> http.send(slow, BodyHandlers.ofString()).body()));
+      assertThrows(
+          OutcomeUnknownException.class,
+          () -> hapax.run("sends", Fingerprint.none(), options, op -> "again"));
+    } finally {
+      bank.stop(0);
     }
   }
 
