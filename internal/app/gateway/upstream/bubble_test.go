@@ -14,8 +14,14 @@ import (
 // inBubble runs a test with a fake on the clock of synctest. A connection that is still open at the end fails the test.
 func inBubble(t *testing.T, usual behaviour, test func(*testing.T, *fake)) {
 	t.Helper()
+	inBubbleOver(t, "http", usual, test)
+}
+
+func inBubbleOver(t *testing.T, scheme string, usual behaviour, test func(*testing.T, *fake)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		l, service := listenOnSocket(t)
+		service.URL.Scheme = scheme
 		f, changes := unstartedFake(t, l, service, usual), new(signal)
 		var dialing sync.Mutex
 		dial := f.once.transport.DialContext
@@ -23,7 +29,7 @@ func inBubble(t *testing.T, usual behaviour, test func(*testing.T, *fake)) {
 			dialing.Lock()
 			defer dialing.Unlock()
 			if f.down.Load() {
-				return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+				return nil, errRefused
 			}
 			c, err := dial(ctx, network, address)
 			if err != nil {
@@ -35,6 +41,7 @@ func inBubble(t *testing.T, usual behaviour, test func(*testing.T, *fake)) {
 			}
 			w := ctx.Value(wireKey{}).(*wire)
 			w.Conn = bubbleConn{w.Conn.(*net.UnixConn), changes}
+			f.newest.Store(&bubbleConn{far, changes})
 			go f.serve(bubbleConn{far, changes})
 			return c, nil
 		}
@@ -47,40 +54,42 @@ func inBubble(t *testing.T, usual behaviour, test func(*testing.T, *fake)) {
 	})
 }
 
-// bubbleConn is a real socket, because wire asks the kernel about it. But Read waits on a channel, because a bubble's
-// clock stands still while a goroutine waits for a socket. A Unix socket has delivered its bytes when Write returns.
+// bubbleConn is a real socket, because wire asks the kernel about it. But it waits on a channel, because a bubble's clock
+// stands still while a goroutine waits for a socket. A Unix socket has delivered its bytes when a write returns.
 type bubbleConn struct {
 	*net.UnixConn
 	changes *signal
 }
 
-func (c bubbleConn) Read(p []byte) (n int, err error) {
+func (c bubbleConn) Read(p []byte) (int, error) {
+	n, err := c.await(syscall.RawConn.Read, syscall.Read, p)
+	if n == 0 && err == nil && len(p) > 0 {
+		err = io.EOF
+	}
+	return n, err
+}
+
+func (c bubbleConn) Write(p []byte) (written int, err error) {
+	for n := 0; written < len(p) && err == nil; written += n {
+		n, err = c.await(syscall.RawConn.Write, syscall.Write, p[written:])
+	}
+	return written, err
+}
+
+// await repeats a system call after each change, until it would not block.
+func (c bubbleConn) await(with func(syscall.RawConn, func(uintptr) bool) error, call func(int, []byte) (int, error), p []byte) (n int, err error) {
 	raw, _ := c.SyscallConn()
 	for {
 		changed := c.changes.next()
-		if closed := raw.Read(func(fd uintptr) bool { n, err = syscall.Read(int(fd), p); return true }); closed != nil {
+		if closed := with(raw, func(fd uintptr) bool { n, err = call(int(fd), p); return true }); closed != nil {
 			return 0, closed
 		}
-		switch {
-		case err == syscall.EAGAIN:
-			<-changed
-		case err != nil:
-			return 0, err
-		case n == 0 && len(p) > 0:
-			return 0, io.EOF
-		default:
-			return n, nil
+		if err != syscall.EAGAIN {
+			c.changes.raise()
+			return max(n, 0), err
 		}
+		<-changed
 	}
-}
-
-// Write sends small parts, so that the reader is awake before the socket's buffer is full.
-func (c bubbleConn) Write(p []byte) (written int, err error) {
-	for n := 0; written < len(p) && err == nil; written += n {
-		n, err = c.UnixConn.Write(p[written:min(len(p), written+4<<10)])
-		c.changes.raise()
-	}
-	return written, err
 }
 
 func (c bubbleConn) Close() error {
@@ -116,3 +125,5 @@ func (s *signal) raise() {
 		s.changed = nil
 	}
 }
+
+var errRefused = &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}

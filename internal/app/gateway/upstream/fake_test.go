@@ -3,6 +3,7 @@ package upstream
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -29,9 +30,10 @@ type fake struct {
 	usual                            atomic.Pointer[behaviour]
 	runs, probes, greetings, expects atomic.Int64
 	connections, open                atomic.Int64
-	down                             atomic.Bool    // in a bubble: it refuses connections
-	thread                           chan struct{}  // if set, it serves one connection at a time
-	frames                           func(net.Conn) // if set, it takes the place of HTTP/1
+	down                             atomic.Bool                // in a bubble: it refuses connections
+	newest                           atomic.Pointer[bubbleConn] // in a bubble: its end of the last connection
+	thread                           chan struct{}              // if set, it serves one connection at a time
+	frames                           func(net.Conn)             // if set, it takes the place of HTTP/1
 }
 
 // behaviour handles a request, and reports whether the connection stays open.
@@ -176,6 +178,7 @@ var (
 	likeUWSGI    = serving("", false, false, "")
 	likePuma     = serving(pumaRefusal, true, true, "")
 	likeUvicorn  = serving(uvicornRefusal, true, true, "Server: uvicorn\r\n")
+	likeGthread  = serving(gunicornRefusal, true, true, "Server: gunicorn\r\n") // gunicorn with keep-alive
 	likeProxy    = serving(proxyRefusal, true, true, "Server: gunicorn\r\n")
 )
 
@@ -250,3 +253,17 @@ func thenClosing(delay time.Duration, b behaviour) behaviour {
 		return false
 	}
 }
+
+// startGo starts a real server, which speaks HTTP/1 and HTTP/2 without TLS.
+func startGo(t *testing.T, handler http.HandlerFunc) *httptest.Server {
+	s := httptest.NewUnstartedServer(handler)
+	s.Config.Protocols = new(http.Protocols)
+	s.Config.Protocols.SetHTTP1(true)
+	s.Config.Protocols.SetUnencryptedHTTP2(true)
+	s.Config.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
+	s.Start()
+	t.Cleanup(s.Close)
+	return s
+}
+
+type connKey struct{}

@@ -89,7 +89,7 @@ func (f *findings) plan(s *server, hasBody bool, now time.Time) plan {
 }
 
 func (f *findings) trustsReceipts() bool {
-	return f.server != nil && f.server.receipts && !f.distrusted && !f.unwanted
+	return f.server != nil && !f.distrusted && !f.unwanted // greeted distrusts a server without receipts
 }
 
 func (f *findings) announces() bool { return f.server == node && f.habit == keepsOpen && !f.unwanted }
@@ -99,10 +99,8 @@ func (f *findings) needsUnusedConnection(hasBody bool) bool {
 	return hasBody && f.trustsReceipts() && f.server.dropsReused
 }
 
-// awaitsRest reports whether a request should wait for a connection that rests, and not open another one. The path probe
-// of a new connection may count in a rate limit, and a server with one thread reads no other connection while the first
-// is open. Node, Go and proxies have neither problem.
-func (f *findings) awaitsRest() bool { return f.server == nil || f.server.probe == pathProbe }
+// getsPathProbe reports whether the application may see the probes. That of Node, Go or a proxy does not.
+func (f *findings) getsPathProbe() bool { return f.server == nil || f.server.probe == pathProbe }
 
 // greeted notes the server that has answered the greeting.
 func (f *findings) greeted(s *server) {
@@ -132,7 +130,7 @@ func (f *findings) probed(p *probe, a answer, now time.Time) {
 // answered notes the answer to a request. afterProbe says that a probe has gone before it, and may have taken its place in a limit.
 func (f *findings) answered(a answer, afterProbe bool, now time.Time) {
 	f.answeredAt, f.downSince = now, time.Time{}
-	if afterProbe && a.status == http.StatusTooManyRequests {
+	if afterProbe && f.getsPathProbe() && a.status == http.StatusTooManyRequests {
 		f.limit(now)
 	}
 	// Each 503 ends its connection, and the probe of the next one would take the next token of a rate limit. A 503 without

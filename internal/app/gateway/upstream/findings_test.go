@@ -42,6 +42,7 @@ func TestPlan(t *testing.T) {
 			f.answered(answer{status: status, asked: true, continued: continued, server: server}, false, start)
 		}
 	}
+	unasked := func(status int) step { return func(f *findings) { f.answered(answer{status: status}, false, start) } }
 	failure, mute, limit := func(f *findings) { f.failed(start) }, func(f *findings) { f.mute(start) }, func(f *findings) { f.limit(start) }
 	paid, withReceipt, withProbes := request(200, true, "gunicorn"), plan{receipts: true}, plan{probes: 2}
 	for name, c := range map[string]struct {
@@ -51,32 +52,39 @@ func TestPlan(t *testing.T) {
 		noBody bool
 		want   plan
 	}{
-		"nothing is known":          {server: otherServer, want: withProbes},
-		"Go":                        {server: golang, steps: []step{probed(keepsOpen)}, after: time.Hour, want: plan{probes: 1}},
-		"Go has failed":             {server: golang, steps: []step{probed(keepsOpen), failure}, want: withProbes},
-		"uWSGI":                     {server: otherServer, steps: []step{probed(closes)}, want: plan{single: true}},
-		"uWSGI was idle":            {server: otherServer, steps: []step{probed(closes)}, after: idleTime, want: withProbes},
-		"Node":                      {server: node, steps: []step{probed(keepsOpen)}, want: plan{announces: true}},
-		"Varnish":                   {server: node, steps: []step{probed(closes)}, want: plan{single: true}},
-		"a proxy":                   {server: proxy},
-		"puma":                      {server: puma, want: plan{receipts: true, single: true}},
-		"puma, without a body":      {server: puma, steps: []step{probed(keepsOpen)}, noBody: true, want: plan{probes: 1, receipts: true}},
-		"gunicorn":                  {server: gunicorn, steps: []step{paid, paid}, after: time.Hour, want: withReceipt},
-		"gunicorn is back":          {server: gunicorn, steps: []step{failure, greet(gunicorn)}, want: withReceipt},
-		"gunicorn's own 500":        {server: gunicorn, steps: []step{paid, request(500, true, anonymous)}, want: withReceipt},
-		"a client's bad request":    {server: gunicorn, steps: []step{request(431, false, anonymous)}, want: withReceipt},
-		"Go was greeted":            {server: gunicorn, steps: []step{greet(golang), greet(gunicorn)}, want: withProbes},
-		"Go has read a body":        {server: gunicorn, steps: []step{paid, request(200, true, "")}, want: withProbes},
-		"a proxy in Node fails":     {server: gunicorn, steps: []step{paid, request(500, true, "")}, want: withProbes},
-		"an answer without 100":     {server: gunicorn, steps: []step{request(402, false, "gunicorn")}, want: withProbes},
-		"417":                       {server: gunicorn, steps: []step{request(417, false, "gunicorn")}, want: withProbes},
-		"a reset cut off an answer": {server: gunicorn, steps: []step{(*findings).lostAnswer}, want: withProbes},
-		"muted":                     {server: otherServer, steps: []step{mute}},
-		"muted a while ago":         {server: otherServer, steps: []step{mute}, after: mutedTime, want: withProbes},
-		"muted, and then down":      {server: otherServer, steps: []step{mute, failure}, want: withProbes},
-		"limited, and then down":    {server: otherServer, steps: []step{limit, failure}},
-		"limited a while ago":       {server: otherServer, steps: []step{limit}, after: limitedTime, want: withProbes},
-		"no limit counts Node's":    {server: node, steps: []step{limit}, want: withProbes},
+		"nothing is known":           {server: otherServer, want: withProbes},
+		"Go":                         {server: golang, steps: []step{probed(keepsOpen)}, after: time.Hour, want: plan{probes: 1}},
+		"Go has failed":              {server: golang, steps: []step{probed(keepsOpen), failure}, want: withProbes},
+		"uWSGI":                      {server: otherServer, steps: []step{probed(closes)}, want: plan{single: true}},
+		"uWSGI was idle":             {server: otherServer, steps: []step{probed(closes)}, after: idleTime, want: withProbes},
+		"Node":                       {server: node, steps: []step{probed(keepsOpen)}, want: plan{announces: true}},
+		"Varnish":                    {server: node, steps: []step{probed(closes)}, want: plan{single: true}},
+		"a proxy":                    {server: proxy},
+		"puma":                       {server: puma, want: plan{receipts: true, single: true}},
+		"puma, without a body":       {server: puma, steps: []step{probed(keepsOpen)}, noBody: true, want: plan{probes: 1, receipts: true}},
+		"gunicorn":                   {server: gunicorn, steps: []step{paid, paid}, after: time.Hour, want: withReceipt},
+		"gunicorn is back":           {server: gunicorn, steps: []step{failure, greet(gunicorn)}, want: withReceipt},
+		"gunicorn's own 500":         {server: gunicorn, steps: []step{paid, request(500, true, anonymous)}, want: withReceipt},
+		"a client's bad request":     {server: gunicorn, steps: []step{request(431, false, anonymous)}, want: withReceipt},
+		"Go was greeted":             {server: gunicorn, steps: []step{greet(golang), greet(gunicorn)}, want: withProbes},
+		"Go has read a body":         {server: gunicorn, steps: []step{paid, request(200, true, "")}, want: withProbes},
+		"a proxy in Node fails":      {server: gunicorn, steps: []step{paid, request(500, true, "")}, want: withProbes},
+		"an answer without 100":      {server: gunicorn, steps: []step{request(402, false, "gunicorn")}, want: withProbes},
+		"417":                        {server: gunicorn, steps: []step{request(417, false, "gunicorn")}, want: withProbes},
+		"a reset cut off an answer":  {server: gunicorn, steps: []step{(*findings).lostAnswer}, want: withProbes},
+		"muted":                      {server: otherServer, steps: []step{mute}},
+		"muted a while ago":          {server: otherServer, steps: []step{mute}, after: mutedTime, want: withProbes},
+		"muted, and then down":       {server: otherServer, steps: []step{mute, failure}, want: withProbes},
+		"limited, and then down":     {server: otherServer, steps: []step{limit, failure}},
+		"limited a while ago":        {server: otherServer, steps: []step{limit}, after: limitedTime, want: withProbes},
+		"Node, without receipts":     {server: node, steps: []step{probed(keepsOpen), func(f *findings) { f.unwanted = true }}, want: plan{probes: 1}},
+		"Node has not greeted again": {server: otherServer, steps: []step{greet(node), probed(keepsOpen)}, want: plan{probes: 1}},
+		"a client's other errors":    {server: gunicorn, steps: []step{request(400, false, anonymous), request(413, false, anonymous), request(414, false, anonymous)}, want: withReceipt},
+		"a success without a name":   {server: gunicorn, steps: []step{paid, request(200, true, anonymous)}, want: withProbes},
+		"an answer without Expect":   {server: gunicorn, steps: []step{unasked(200)}, want: withReceipt},
+		"a late 503 after a failure": {server: otherServer, steps: []step{failure, func(f *findings) { f.answered(answer{status: 503}, true, start) }}, want: withProbes},
+		"a 429 without a probe":      {server: otherServer, steps: []step{probed(keepsOpen), unasked(429)}, want: plan{probes: 1}},
+		"no limit counts Node's":     {server: node, steps: []step{limit}, want: withProbes},
 	} {
 		f := findings{server: c.server}
 		for _, step := range c.steps {
@@ -121,5 +129,54 @@ func TestAnOutageEndsWithAnAnswerOrAPause(t *testing.T) {
 	require.False(t, failAfter(maxPatience+1))
 	require.True(t, failAfter(maxPatience))
 	f.answered(answer{status: 200}, false, now)
+	require.False(t, f.downFor(0, now))
 	require.False(t, failAfter(1))
+	require.True(t, failAfter(maxPatience))
+}
+
+// gunicorn and puma report each greeting as an error.
+func TestNoGreetingIsSentWithoutNeed(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for name, f := range map[string]findings{
+		"it has not paused":       {server: gunicorn, answeredAt: now},
+		"receipts are turned off": {server: gunicorn, unwanted: true},
+		"receipts are distrusted": {server: gunicorn, distrusted: true},
+	} {
+		require.Same(t, gunicorn, f.known(now), name)
+	}
+}
+
+func TestWhatADroppedGreetingShows(t *testing.T) {
+	for name, c := range map[string]struct {
+		before findings
+		want   *server
+	}{
+		"a forwarder whose service is down": {findings{}, nil},
+		"gunicorn is restarting":            {findings{server: gunicorn, stale: true}, nil},
+		"another greeting was answered":     {findings{server: gunicorn, habit: keepsOpen}, gunicorn},
+		"it answers probes":                 {findings{habit: keepsOpen}, otherServer},
+		"its successor answers probes":      {findings{server: gunicorn, stale: true, habit: closes}, otherServer},
+	} {
+		c.before.greetingDropped()
+		require.Equal(t, c.want, c.before.known(time.Time{}), name)
+	}
+}
+
+// A probe that an application or a limit sees must not pass for one that only Node or Go sees (E5).
+func TestAProbeUnmasksAServerThatOnlyLooksAlike(t *testing.T) {
+	for name, c := range map[string]struct {
+		before *server
+		answer answer
+		want   *server
+	}{
+		"Node":                    {node, answer{status: 417}, node},
+		"not Node":                {node, answer{status: 200}, otherServer},
+		"Go":                      {golang, answer{status: 200}, golang},
+		"not Go":                  {golang, answer{status: 200, limited: true}, otherServer},
+		"gunicorn with its limit": {gunicorn, answer{status: 200, limited: true}, gunicorn},
+	} {
+		f := findings{server: c.before}
+		f.probed(c.before.probe, c.answer, time.Time{})
+		require.Same(t, c.want, f.server, name)
+	}
 }

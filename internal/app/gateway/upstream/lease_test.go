@@ -5,13 +5,16 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -85,15 +88,11 @@ func TestABodyIsCheckedIfTheReceiptNeverComes(t *testing.T) {
 func TestTheEndOfALongBodyIsChecked(t *testing.T) {
 	for _, scheme := range []string{"http", "h2c"} {
 		begun, read := make(chan bool), make(chan error, 1)
-		s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		s := startGo(t, func(_ http.ResponseWriter, r *http.Request) {
 			close(begun)
 			_, err := io.ReadAll(r.Body)
 			read <- err
-		}))
-		s.Config.Protocols = new(http.Protocols)
-		s.Config.Protocols.SetHTTP1(true)
-		s.Config.Protocols.SetUnencryptedHTTP2(true)
-		s.Start()
+		})
 		var checks atomic.Int64
 		p := &scripted{stale: func() bool { return checks.Add(1) > 1 && !<-begun }}
 		err := p.send(onceFor(t, scheme, s.Listener), shortBodyBytes+1)
@@ -101,7 +100,6 @@ func TestTheEndOfALongBodyIsChecked(t *testing.T) {
 		require.NotErrorIs(t, err, errNotBegun, scheme)
 		require.Error(t, <-read, scheme)
 		require.Zero(t, p.yields, scheme)
-		s.Close()
 	}
 }
 
@@ -114,4 +112,56 @@ func TestABodyWaitsAgainIfTheLeaseHasJustEnded(t *testing.T) {
 	n, err := body.Read(make([]byte, 1))
 	require.Zero(t, n)
 	require.ErrorIs(t, err, errStale)
+}
+
+// A service closes a connection that stays silent, and may send 408 first. That is no answer to the request.
+func TestALapseDuringTheWaitForAClaimSendsNothing(t *testing.T) {
+	inBubble(t, likeGo, func(t *testing.T, f *fake) {
+		call := newCall(t.Context(), f.once, "a")
+		call.Connect()
+		fmt.Fprint(f.newest.Load(), empty(408))
+		synctest.Wait()
+		call.Offer(&scripted{lapsed: func() bool { return true }})
+		require.Equal(t, Lapsed, call.Verdict)
+	})
+}
+
+// In HTTP/2 the head leaves alone, and the body may wait for a window.
+func TestAShortBodyIsCheckedOverHTTP2(t *testing.T) {
+	begun, read := make(chan bool), make(chan error, 1)
+	s := startGo(t, func(_ http.ResponseWriter, r *http.Request) {
+		close(begun)
+		_, err := io.ReadAll(r.Body)
+		read <- err
+	})
+	requireUnknown(t, (&scripted{stale: func() bool { return !<-begun }}).send(onceFor(t, "h2c", s.Listener), 1))
+	require.Error(t, <-read)
+}
+
+func TestALongBodyArrivesWhole(t *testing.T) {
+	body := strings.Repeat("0123456789", 5_000)
+	s := startGo(t, func(w http.ResponseWriter, r *http.Request) {
+		got, _ := io.ReadAll(r.Body)
+		_ = http.NewResponseController(w).Flush()
+		fmt.Fprint(w, string(got) == body)
+	})
+	for _, scheme := range []string{"http", "h2c"} {
+		for _, record := range []Recorder{nil, recordAll} {
+			call := newCall(t.Context(), onceFor(t, scheme, s.Listener), body)
+			call.Buffer.Record = record
+			require.Equal(t, "true", bodyOf(t, answerTo(t, call)), scheme)
+		}
+	}
+}
+
+// To hold it back would leave the outcome unknown for no gain.
+func TestAShortBodyLeavesWithItsHead(t *testing.T) {
+	inBubble(t, likeGo, func(t *testing.T, f *fake) {
+		require.NoError(t, (&scripted{stale: func() bool { return true }}).send(f.once, shortBodyBytes))
+	})
+}
+
+func TestARequestWithoutABodyKeepsItsLengthOverHTTP2(t *testing.T) {
+	s := startGo(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.ContentLength) })
+	require.Equal(t, "0", bodyOf(t, answerTo(t, newCall(t.Context(), onceFor(t, "h2c", s.Listener), ""))))
 }

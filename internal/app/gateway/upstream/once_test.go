@@ -60,7 +60,9 @@ func TestARefusedCertificateHasBegunNothing(t *testing.T) {
 		}
 	}()
 	service := Service{URL: &url.URL{Scheme: "https", Host: l.Addr().String()}, TLS: certified.Client().Transport.(*http.Transport).TLSClientConfig}
-	err = send(newOnce(t, service, Options{}), "a")
+	call := newCall(t.Context(), newOnce(t, service, Options{}), "a")
+	_, err = drive(call, granted{})
+	require.Equal(t, 1, call.failures, "another try is useless")
 	require.ErrorIs(t, err, errUnreachable)
 	require.ErrorContains(t, err, "certificate required")
 }

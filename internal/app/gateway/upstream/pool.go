@@ -56,10 +56,12 @@ func (c *Call) Reuse() bool {
 	return false
 }
 
-// reuseAfterRest is Reuse for a connection that still rests. It waits for at most restTime.
+// reuseAfterRest is Reuse for a connection that still rests. It waits for at most restTime, because the path probe of a
+// new connection may count in a rate limit, and a server with one thread reads no other connection while this one is
+// open. Node, Go and proxies have neither problem, so their requests do not wait.
 func (c *Call) reuseAfterRest() bool {
 	var awaits bool
-	c.Once.note(func(f *findings) { awaits = f.awaitsRest() })
+	c.Once.note(func(f *findings) { awaits = f.getsPathProbe() })
 	for awaits && c.mayReuse() {
 		conn := c.Once.takeOldest()
 		if conn == nil {

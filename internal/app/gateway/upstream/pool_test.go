@@ -1,9 +1,8 @@
 package upstream
 
 import (
-	"bytes"
 	"context"
-	"io"
+	"fmt"
 	"net/http"
 	"testing"
 	"testing/synctest"
@@ -20,17 +19,13 @@ const (
 
 // llama.cpp announces keep-alive, and closes after each stream.
 func TestNoRequestCrossesTheCloseAfterAStream(t *testing.T) {
-	record := func(_ *http.Response, body io.Reader) (io.Reader, int) {
-		all, _ := io.ReadAll(body)
-		return bytes.NewReader(all), len(all)
-	}
 	for name, c := range map[string]struct {
 		usual    behaviour
 		response string
 		record   Recorder
 	}{
 		"buffered":       {likeUvicorn, stream, nil},
-		"streamed":       {likeUvicorn, stream, record},
+		"streamed":       {likeUvicorn, stream, recordAll},
 		"with a length":  {likeUvicorn, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nContent-Length: 1\r\n\r\na", nil},
 		"with a charset": {likeUvicorn, "HTTP/1.1 200 OK\r\nContent-Type: Text/Event-Stream ; charset=utf-8\r\n" + inChunks, nil},
 		"from Go":        {likeGo, stream, nil},
@@ -133,6 +128,43 @@ func TestAConnectionEndsAfterItsIdleTime(t *testing.T) {
 			time.Sleep(1)
 			synctest.Wait()
 			require.Zero(t, f.open.Load())
+		})
+	}
+}
+
+func TestAnIdleConnectionThatIsEndingGetsNoRequest(t *testing.T) {
+	for name, end := range map[string]func(*fake){
+		"net/http has not noticed the close yet": func(f *fake) { _ = f.newest.Load().CloseWrite() },
+		"net/http has read a stray response":     func(f *fake) { fmt.Fprint(f.newest.Load(), empty(408)); synctest.Wait() },
+		"its timer is about to close it":         func(f *fake) { f.once.idle[0].expiry.Stop() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, likeGo, func(t *testing.T, f *fake) {
+				pay(t, f.once)
+				synctest.Wait()
+				end(f)
+				require.False(t, newCall(t.Context(), f.once, "a").Reuse())
+			})
+		})
+	}
+}
+
+// A puma that is stopping sends the receipt for a later request on a connection, and then closes.
+func TestOnlyABodyForPumaNeedsAnUnusedConnection(t *testing.T) {
+	for name, c := range map[string]struct {
+		usual  behaviour
+		body   string
+		reuses bool
+	}{
+		"puma":                 {likePuma, "a", false},
+		"puma, without a body": {likePuma, "", true},
+		"gunicorn":             {likeGthread, "a", true},
+	} {
+		inBubble(t, c.usual, func(t *testing.T, f *fake) {
+			require.NoError(t, send(f.once, ""))
+			before := f.connections.Load()
+			require.NoError(t, send(f.once, c.body))
+			require.Equal(t, c.reuses, f.connections.Load() == before, name)
 		})
 	}
 }

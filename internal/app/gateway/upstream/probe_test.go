@@ -242,7 +242,12 @@ func TestAReloadAppliesAnotherChoiceOfReceipts(t *testing.T) {
 func TestProbesPauseIfALimitCountsThem(t *testing.T) {
 	for name, usual := range map[string]behaviour{
 		"a header of a limit": serving(uvicornRefusal, false, true, "X-RateLimit-Remaining: 9\r\n"),
-		"an unknown proxy":    serving(uvicornRefusal, false, true, "Via: 1.1 other\r\n"),
+		"another spelling":    serving(uvicornRefusal, false, true, "X-Rate-Limit-Remaining: 9\r\n"),
+		"429 on the next connection": func(f *fake, c net.Conn, r *http.Request) bool {
+			answering(likeUvicorn, empty(429))(f, c, r)
+			return false
+		},
+		"an unknown proxy": serving(uvicornRefusal, false, true, "Via: 1.1 other\r\n"),
 		"429 after the probe": func(f *fake, c net.Conn, r *http.Request) bool {
 			if r.Method != http.MethodPost {
 				return likeUvicorn(f, c, r)
@@ -252,13 +257,14 @@ func TestProbesPauseIfALimitCountsThem(t *testing.T) {
 			return true
 		},
 	} {
-		f := newFake(t, false, usual)
-		require.NoError(t, send(f.once, "a"), name)
-		before := f.probes.Load()
-		_ = f.once.takeIdle().Close()
-		require.NoError(t, send(f.once, "a"), name)
-		require.Equal(t, before, f.probes.Load(), name)
-		require.Contains(t, f.log.String(), "rate limit", name)
+		inBubble(t, usual, func(t *testing.T, f *fake) {
+			require.NoError(t, send(f.once, "a"), name)
+			before := f.probes.Load()
+			time.Sleep(2 * idleTime)
+			require.NoError(t, send(f.once, "a"), name)
+			require.Equal(t, before, f.probes.Load(), name)
+			require.Contains(t, f.log.String(), "rate limit", name)
+		})
 	}
 }
 
@@ -365,4 +371,128 @@ func TestACloseThatCrossesARequest(t *testing.T) {
 		}
 		require.Equal(t, c.proven, w.ending(err, w.closeAndCount()) == endedBefore, name)
 	}
+}
+
+// ignoring is usual, but treats requests for this target otherwise.
+func ignoring(target string, ignore, usual behaviour) behaviour {
+	return func(f *fake, c net.Conn, r *http.Request) bool {
+		if r.URL.Path == target && !isGreeting(r) {
+			return ignore(f, c, r)
+		}
+		return usual(f, c, r)
+	}
+}
+
+func TestASilentServiceDelaysOnlyOneRequest(t *testing.T) {
+	silentAtGreeting := func(f *fake, c net.Conn, r *http.Request) bool {
+		if r.Method == http.MethodOptions {
+			return silent(f, c, r)
+		}
+		return likeUvicorn(f, c, r)
+	}
+	for name, c := range map[string]struct{ before, then behaviour }{
+		"at the greeting":            {nil, silentAtGreeting},
+		"at a probe that has worked": {likeUvicorn, ignoring(ProbePath, silent, likeUvicorn)},
+		"a proxy at its knock":       {likeProxy, ignoring("*", silent, likeProxy)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, c.before, func(t *testing.T, f *fake) {
+				if c.before != nil {
+					pay(t, f.once)
+				}
+				f.become(c.then)
+				for _, want := range []time.Duration{probeTimeout, 0} {
+					time.Sleep(2 * idleTime)
+					require.Equal(t, want, timed(func() { pay(t, f.once) }))
+				}
+			})
+		})
+	}
+}
+
+func TestAServerWithHTTP2ThatWaitsForARequestDelaysOnlyOne(t *testing.T) {
+	inBubbleOver(t, "h2c", nil, func(t *testing.T, f *fake) {
+		f.frames = func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
+		for _, want := range []time.Duration{probeTimeout, 0} {
+			call := newCall(t.Context(), f.once, "a")
+			require.Equal(t, want, timed(call.Connect))
+			require.Equal(t, Connected, call.Verdict)
+			call.Close()
+		}
+	})
+}
+
+func TestReceiptsGoOnWhileProbesPause(t *testing.T) {
+	inBubble(t, ignoring(ProbePath, silent, likeGunicorn), func(t *testing.T, f *fake) {
+		require.NoError(t, send(f.once, ""))
+		f.next <- closing
+		pay(t, f.once)
+	})
+}
+
+func TestAProxyIsKnockedAtOnlyAfterAPause(t *testing.T) {
+	for lines, knocks := range map[string]int64{"": 2, "RateLimit-Policy: 5\r\n": 1} {
+		inBubble(t, serving(proxyRefusal, true, false, "Connection: close\r\n"+lines), func(t *testing.T, f *fake) {
+			for _, gap := range []time.Duration{0, idleTime - 1, idleTime, 0, idleTime} {
+				time.Sleep(gap)
+				pay(t, f.once)
+			}
+			require.Equal(t, knocks, f.probes.Load(), lines)
+		})
+	}
+}
+
+// At first that looks like a service that is stopping. If it lasts, it is a deploy that drops unknown paths.
+func TestAServiceThatBeginsToDropProbes(t *testing.T) {
+	inBubble(t, likeUvicorn, func(t *testing.T, f *fake) {
+		pay(t, f.once)
+		closeIdle(f.once)
+		f.become(ignoring(ProbePath, closing, likeUvicorn))
+		require.GreaterOrEqual(t, timed(func() {
+			for send(f.once, "a") != nil {
+				require.Less(t, f.probes.Load(), int64(100), "it stays unreachable")
+				time.Sleep(idleTime)
+			}
+		}), maxPatience)
+	})
+}
+
+func TestAServiceThatComesUpBetweenTwoProbesKeepsItsProbes(t *testing.T) {
+	comingUp := ignoring("*", after(func(f *fake, _ net.Conn) { f.become(likeUvicorn) }, likeUvicorn), closing)
+	inBubble(t, comingUp, func(t *testing.T, f *fake) {
+		pay(t, f.once)
+		stopping(t, f)
+	})
+}
+
+// No limit sees the probes of Go and Node. While such a service is down, it answers no greeting, and needs the path probe.
+func TestA429FromGoOrNodePausesNoProbes(t *testing.T) {
+	for _, usual := range []behaviour{likeGo, likeNode} {
+		inBubble(t, answering(usual, empty(429)), func(t *testing.T, f *fake) {
+			pay(t, f.once)
+			stopping(t, f)
+		})
+	}
+}
+
+func TestANewConnectionCostsOneProbe(t *testing.T) {
+	inBubble(t, likeUvicorn, func(t *testing.T, f *fake) {
+		pay(t, f.once)
+		closeIdle(f.once)
+		before := f.probes.Load()
+		pay(t, f.once)
+		require.Equal(t, before+1, f.probes.Load())
+	})
+}
+
+func TestAGreetingThatItsCallerGivesUpCostsNoReceipts(t *testing.T) {
+	inBubble(t, silent, func(t *testing.T, f *fake) {
+		f.once.findings.habit = keepsOpen
+		ctx, cancel := context.WithTimeout(t.Context(), probeTimeout/2)
+		defer cancel()
+		require.ErrorIs(t, sendWith(ctx, f.once, "a"), errUnreachable)
+		f.become(likeGunicorn)
+		f.next <- closing
+		pay(t, f.once)
+	})
 }

@@ -41,6 +41,8 @@ func TestADialWaitsForAFullListenQueue(t *testing.T) {
 	require.NoError(t, err)
 	defer first.Close()
 	synctest.Test(t, func(t *testing.T) {
+		_, err := dialSocket(t.Context(), service.Socket)
+		require.Error(t, err, "but not forever")
 		dialed := make(chan error)
 		go func() {
 			c, err := dialSocket(context.Background(), service.Socket)
