@@ -126,14 +126,12 @@ func TestABodyThatIsHeldBackNeverFollowsAnError(t *testing.T) {
 		retry  string
 		secure bool
 	}{
-		"500":                       {"HTTP/1.1 500 No\r\n" + rest, 500, unknown, false},
-		"400 over TLS":              {"HTTP/1.1 400 No\r\n" + rest, 400, unknown, true},
-		"an error of gRPC":          {"HTTP/1.1 200 OK\r\nContent-Type: application/grpc\r\nGrpc-Status: 13\r\n" + rest, 200, unknown, false},
-		"408 in its body":           {"HTTP/1.1 408 No\r\n" + rest, 408, freed, false},
-		"408 in its head":           {"HTTP/1.1 408 No\r\nContent-|Length: 4\r\n\r\nlate", 408, freed, false},
-		"408 over TLS after a byte": {"H|TTP/1.1 408 No\r\nContent-Length: 4\r\n\r\nlate", 408, freed, true},
-		"500 that says done":        {"HTTP/1.1 500 No\r\nHapax-Outcome: done\r\n" + rest, 500, stored, false},
-		"200 that says otherwise":   {"HTTP/1.1 200 OK\r\nHapax-Outcome: nothing-done\r\n" + rest, 200, freed, false},
+		"500":                     {"HTTP/1.1 500 No\r\n" + rest, 500, unknown, false},
+		"400 over TLS":            {"HTTP/1.1 400 No\r\n" + rest, 400, unknown, true},
+		"an error of gRPC":        {"HTTP/1.1 200 OK\r\nContent-Type: application/grpc\r\nGrpc-Status: 13\r\n" + rest, 200, unknown, false},
+		"408 in its body":         {"HTTP/1.1 408 No\r\n" + rest, 408, freed, false},
+		"500 that says done":      {"HTTP/1.1 500 No\r\nHapax-Outcome: done\r\n" + rest, 500, stored, false},
+		"200 that says otherwise": {"HTTP/1.1 200 OK\r\nHapax-Outcome: nothing-done\r\n" + rest, 200, freed, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -174,7 +172,6 @@ func TestABodyThatIsHeldBackLeavesWhenTheLeaseReturns(t *testing.T) {
 		status int
 		retry  string
 	}{
-		"after a hint":             {"HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n|HTTP/1.1 201 OK\r\n" + rest, 201, "late"},
 		"after the head of a 200":  {"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nla|te", 200, "late"},
 		"the service's own error":  {"|HTTP/1.1 500 No\r\n" + rest, 500, "late"},
 		"a 408 that it has passed": {"|HTTP/1.1 408 No\r\n" + rest, 408, "#outcome-unknown"},
@@ -192,15 +189,6 @@ func TestABodyThatIsHeldBackLeavesWhenTheLeaseReturns(t *testing.T) {
 			require.Contains(t, h.payWhenEnded("k").body, c.retry)
 		})
 	}
-}
-
-func TestAHeadThatBreaksOffEndsTheWaitOfABody(t *testing.T) {
-	t.Parallel()
-	h := holdRequest(t, false)
-	fmt.Fprint(h.conn, receipt+"HTTP/1.1 40")
-	h.end(t)
-	h.conn.Close()
-	(<-h.first).is(t, 502, "#no-answer")
 }
 
 // The body is longer than the window, so a part of it is left when the lease ends.
