@@ -24,14 +24,13 @@ func inBubbleOver(t *testing.T, scheme string, usual behaviour, test func(*testi
 		service.URL.Scheme = scheme
 		f, changes := unstartedFake(t, l, service, usual), new(signal)
 		var dialing sync.Mutex
-		dial := f.once.transport.DialContext
-		f.once.transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		f.once.options.Dial = func(context.Context) (net.Conn, error) {
 			dialing.Lock()
 			defer dialing.Unlock()
 			if f.down.Load() {
 				return nil, errRefused
 			}
-			c, err := dial(ctx, network, address)
+			near, err := net.DialUnix("unix", nil, l.Addr().(*net.UnixAddr))
 			if err != nil {
 				return nil, err
 			}
@@ -39,11 +38,9 @@ func inBubbleOver(t *testing.T, scheme string, usual behaviour, test func(*testi
 			if err != nil {
 				return nil, err
 			}
-			w := ctx.Value(wireKey{}).(*wire)
-			w.Conn = bubbleConn{w.Conn.(*net.UnixConn), changes}
 			f.newest.Store(&bubbleConn{far, changes})
 			go f.serve(bubbleConn{far, changes})
-			return c, nil
+			return bubbleConn{near, changes}, nil
 		}
 		test(t, f)
 		time.Sleep(idleTime)
