@@ -67,13 +67,13 @@ func (g *Gateway) topics() []Topic {
 		}},
 		{"Limits and shutdown", []Setting{
 			{"max-headers", "32KB", "maximum `SIZE` of the headers of a request", size(&g.MaxHeaderBytes, 1<<20), 0},
-			{"max-connections", "10000", "maximum `NUMBER` of client connections", count(&g.MaxConnections), 0},
+			{"max-connections", "10000", "maximum `NUMBER` of client connections. A further client gets a plain 503, or with TLS a closed connection", count(&g.MaxConnections), 0},
 			{"max-requests", "10000", "maximum `NUMBER` of concurrent requests", count(&g.MaxRequests), 0},
 			{"max-operations", "1000", "maximum `NUMBER` of concurrent protected requests", count(&g.MaxOperations), 0},
 			{"max-buffer-memory", "256MB", "maximum `SIZE` of the memory for the bodies and responses of protected requests. The default is lower in a small container", size(&g.MaxBufferBytes, 1<<40), 0},
 			{"max-store-memory", "1GB", "maximum `SIZE` of the records in the embedded store. The default is lower in a small container", size(&g.MaxStoreBytes, 1<<50), 0},
 			{"free-files-slowly", "", "free the disk space of the embedded store's deleted files in small steps, so that commits do not stall", boolean(&g.FreeFilesSlowly), 0},
-			{"client-timeout", "10s", "`TIME` that the gateway waits for a slow client", duration(&g.ClientTimeout, day), 0},
+			{"client-timeout", "10s", "`TIME` that the gateway waits for a slow client to send its headers or 4 KB of its body, or to read", duration(&g.ClientTimeout, day), 0},
 			{"stop-delay", "", "`TIME` for which the gateway keeps serving after SIGTERM, while /readyz fails (default 5s with --store and admin, otherwise 0s)", delay(&g.StopDelay), 0},
 			{"stop-timeout", "18s", "`TIME` that a shutdown then waits for running requests", duration(&g.StopTimeout, day), 0},
 		}},
@@ -84,7 +84,7 @@ func (r *Route) topics() []Topic {
 	h := &r.hook
 	return []Topic{
 		{"The service", []Setting{
-			{"upstream", "", "`URL` of the service, such as http://127.0.0.1:3000 or unix:/run/app.sock", service(&r.Upstream), anyKind},
+			{"upstream", "", "`URL` of the service, such as http://127.0.0.1:3000 or unix:/run/app.sock. For HTTP/2 without TLS, write h2c:// or h2c+unix:", service(&r.Upstream), anyKind},
 			{"upstream-ca", "", "`FILE` with the CA certificates that verify the service", text(&r.caFile), anyKind},
 			{"upstream-cert", "", "`FILE` with a client certificate for the service", text(&r.certFile), anyKind},
 			{"upstream-key", "", "`FILE` with the private key of upstream-cert", text(&r.keyFile), anyKind},
