@@ -2,6 +2,7 @@ package idempotency
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -132,6 +133,30 @@ func TestAfterTwoDeadOwnersTheNextAttemptActsAtOnce(t *testing.T) {
 		require.Regexp(t, claimedReply, challenge(h, "k", strconv.Itoa(owner)))
 		h.Ctx.NowMilli += 30_000
 	}
+}
+
+// In hold mode, an owner follows a dead one after a reconciler has released the record.
+func TestAfterTwoDeadOwnersOfAHeldClaimTheNextAttemptActsAtOnce(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	hold := func(attempt string) string {
+		return h.Do("DEDUP", "k", "CLAIM", "30000", "HOLD", "FINGERPRINT", "f", "ATTEMPT", attempt+"-0123456789abcdef", "GRACE", "3000")
+	}
+	waitForOwner := func(attempt string) string {
+		h.Ctx.NowMilli += 30_000
+		for range 3 {
+			require.Equal(t, lapsed, hold(attempt))
+			h.Ctx.NowMilli += 1000
+		}
+		return hold(attempt)
+	}
+	token := strings.Split(hold("first"), "\r\n")[4]
+	require.Contains(t, waitForOwner("second"), "unknown")
+	require.Equal(t, ":1", h.Do("DEDUP", "k", "ABANDON", token, "RECONCILED"))
+	require.Regexp(t, claimedReply, hold("second"))
+
+	require.Equal(t, heldBack, waitForOwner("waiter"))
+	require.Contains(t, hold("next"), "unknown")
 }
 
 func TestAnAttemptThatAsksForEverGetsItsClaim(t *testing.T) {

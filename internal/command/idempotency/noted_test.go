@@ -94,3 +94,15 @@ func TestEveryTransitionIsNoted(t *testing.T) {
 		require.Len(t, records, 1, "%q is not the audit's", args)
 	}
 }
+
+func TestNoResultIsErasedWhileTheAuditIsFull(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	token, _ := claims(h, "k", "60000")
+	require.Equal(t, ":1", h.Do("DEDUP", "k", "ACCEPT", token, "RESULT", "receipt"))
+	full := command.Error("MISCONF The audit file is full")
+	h.Sess.User, h.Ctx.Audited, h.Ctx.Unaudited = &acl.User{Name: "alice"}, true, full
+	h.RequireSilent(func() { require.Equal(t, "-"+string(full), h.Do("DEDUP", "k", "ERASE")) })
+	h.Ctx.Unaudited = nil
+	require.Equal(t, ":1", h.Do("DEDUP", "k", "ERASE"))
+}
