@@ -267,7 +267,7 @@ func (o *Operation) read(ctx context.Context, c Call) (Reply, error) {
 		o.record = got
 	}
 	if err == nil && o.Outcome == "" {
-		o.Known = o.Known || got.Kind != Absent && got.Kind != Granted
+		o.Known = o.Known || got.Kind != Granted
 	}
 	return got.Reply, err
 }
