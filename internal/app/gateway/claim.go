@@ -84,7 +84,6 @@ func (x *exchange) run() error {
 		return refusal(problemStopping, nil)
 	}
 	if rt.Stream {
-		x.request.Body = http.NoBody // it would keep the prompt in memory until the stream ends
 		x.response.admitStream(rt, &x.claim)
 	}
 	addTraceToLabel(&x.claim)

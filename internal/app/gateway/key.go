@@ -1,9 +1,11 @@
 package gateway
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -120,6 +122,7 @@ func (x *exchange) passBuffered(keyErr error) error {
 	}
 	x.g.noteUnprotected(x.route, x.request, keyErr)
 	withBody := *x.request
+	withBody.Body = io.NopCloser(bytes.NewReader(x.body))
 	x.leave()
 	x.route.plain.ServeHTTP(&x.response, &withBody)
 	return cmp.Or(x.failed, errAnswered)

@@ -155,7 +155,10 @@ func (a *Attempt) outgoing(ctx context.Context) *http.Request {
 
 // removeHopByHop removes the headers that concern only one connection (RFC 9110, section 7.6.1).
 func removeHopByHop(h http.Header) {
-	for _, name := range append(httpop.ConnectionListed(h), hopByHop...) {
+	for _, name := range httpop.ConnectionListed(h) {
+		delete(h, name)
+	}
+	for _, name := range hopByHop {
 		delete(h, name)
 	}
 }

@@ -125,7 +125,7 @@ func TestAConnectionEndsAfterItsIdleTime(t *testing.T) {
 				synctest.Wait()
 				require.EqualValues(t, 1, f.open.Load())
 			}
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			synctest.Wait()
 			require.Zero(t, f.open.Load())
 		})
