@@ -118,6 +118,8 @@ need_services() {
 
 need_others() {
 	has chromium || [ -n "${HAPAX_CHROMIUM:-}" ] || debian+=(chromium)
+	conda gitea=1.25 gitea # a whole application behind the gateway
+	has git || debian+=(git)
 	/usr/bin/python3 -c 'import celery' 2>/dev/null || debian+=(python3-celery)
 	ruby -e 'require "sidekiq"' 2>/dev/null || debian+=(ruby-sidekiq)
 	php -r 'require "Predis/Autoloader.php";' >/dev/null 2>&1 || debian+=(php-predis)
