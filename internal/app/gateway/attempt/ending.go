@@ -74,10 +74,9 @@ func causedByDelay(delay upstream.Delay, res *http.Response, how operation.Endin
 }
 
 // isError reports whether the head of a response shows anything but a success.
-func (rt *Route) isError(res *http.Response) bool {
+func isError(res *http.Response) bool {
 	word := Said(res.Header)
-	return res.StatusCode/100 != 2 || res.Header["Grpc-Status"] != nil || slices.Contains(rt.NothingDoneOn, res.StatusCode) ||
-		word != "" && word != operation.Finished
+	return res.StatusCode/100 != 2 || res.Header["Grpc-Status"] != nil || word != "" && word != operation.Finished
 }
 
 const recipesURL = "https://github.com/hapaxkv/hapax/blob/main/docs/proxies.md"

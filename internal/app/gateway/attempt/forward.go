@@ -114,7 +114,7 @@ func (a *Attempt) outcomeOfCall() Outcome {
 func (a *Attempt) responseBuffer(giveUpAt time.Time) upstream.Buffer {
 	rt := a.Route
 	return upstream.Buffer{
-		WholeBytes: rt.MaxResponseBytes, IsError: rt.isError,
+		WholeBytes: rt.MaxResponseBytes, IsError: isError,
 		Reserve: func(bytes int) bool {
 			if left := time.Until(giveUpAt); a.giveUp.Stop() {
 				defer a.giveUp.Reset(left)
