@@ -37,7 +37,7 @@ func NewStore(t testing.TB) *Store {
 
 // Client returns a new client of the store, which is closed at the end of the test. Two clients are like two processes.
 func (s *Store) Client() *hapax.Client {
-	rdb := redis.NewClient(&redis.Options{})
+	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:0"}) // go-redis would look up the name in its default address
 	rdb.AddHook(noServer{})
 	c := hapax.New(rdb)
 	operation.SetStore(c, &s.records)

@@ -3,6 +3,7 @@ package hapaxtest_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -15,6 +16,17 @@ import (
 func counter() func(context.Context, *hapax.Operation) (any, error) {
 	runs := 0
 	return func(context.Context, *hapax.Operation) (any, error) { runs++; return runs, nil }
+}
+
+// Go's resolver makes a channel at its first use, and ends the process if that was in another bubble. So this test
+// must be the first.
+func TestAClientWorksInEachBubbleOfSynctest(t *testing.T) {
+	for range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			_, err := hapaxtest.NewStore(t).Client().Run(t.Context(), "order-7", counter(), hapax.RunOptions{})
+			require.NoError(t, err)
+		})
+	}
 }
 
 func TestClientsShareRecordsUntilTheyExpire(t *testing.T) {
