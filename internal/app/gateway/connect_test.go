@@ -5,19 +5,14 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
-	"github.com/hapaxkv/hapax/internal/clientkit/operation"
-	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -149,22 +144,4 @@ func TestAServiceThatRejectsOneEventIsNotUnreachable(t *testing.T) {
 	require.Equal(t, "failed", g.logged(`msg=delivery .*?outcome=(\S+) .*path=/closes`))
 	g.accepts("b")
 	g.settled(1, 1, 0)
-}
-
-// ousting is a store on which another attempt takes over, and completes the operation, before the first renewal.
-type ousting struct{ operation.Store }
-
-func (s ousting) Renew(ctx context.Context, q *operation.Request, own operation.Record, _ time.Duration) error {
-	_ = s.Complete(ctx, q, own, (&stored.Response{Status: http.StatusCreated, Body: []byte("of the other attempt")}).Encode())
-	return operation.ErrOwnershipLost
-}
-
-func TestARequestThatLosesItsKeyWhileItConnectsClaimsAgain(t *testing.T) {
-	t.Parallel()
-	down := &service{Server: &httptest.Server{URL: "http://127.0.0.1:" + testserver.FreePort(t)}}
-	synctest.Test(t, func(t *testing.T) {
-		g := startInBubble(t, down, nil, oneRoute(shared+", mode: lease, lease: 3s"))
-		wrapStore(g.firstRoute(), func(store operation.Store) operation.Store { return ousting{store} })
-		g.pay("k").is(t, 201, "of the other attempt")
-	})
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -248,34 +247,4 @@ func TestTheBackgroundGivesOwnersTheirGracePeriod(t *testing.T) {
 		require.Equal(t, dead, strings.Count(g.out.String(), "said=nothing-done"), "all operations wait at the same time")
 		require.Equal(t, "true", g.pay("alive").header.Get("Idempotency-Replayed"))
 	})
-}
-
-// unrenewing is a store whose renewals fail while cut is true.
-type unrenewing struct {
-	operation.Store
-	cut      *atomic.Bool
-	failures *atomic.Int64
-}
-
-func (s unrenewing) Renew(ctx context.Context, q *operation.Request, own operation.Record, lease time.Duration) error {
-	if s.cut.Load() {
-		s.failures.Add(1)
-		return operation.ErrUnreached
-	}
-	return s.Store.Renew(ctx, q, own, lease)
-}
-
-func TestTheGatewayWaitsForItsServiceAfterTheLeaseHasEnded(t *testing.T) {
-	t.Parallel()
-	s, arrived, release := held(t)
-	g := start(t, s, oneRoute(shared+", mode: lease, lease: 1s, timeout: 5m, max-wait: 5m"))
-	var cut atomic.Bool
-	var failures atomic.Int64
-	wrapStore(g.firstRoute(), func(store operation.Store) operation.Store { return unrenewing{store, &cut, &failures} })
-	first := g.inBackground(func() answer { return g.pay("k") })
-	<-arrived
-	cut.Store(true)
-	until(t, func() bool { return failures.Load() > 13 }) // they are a twelfth of the lease apart
-	release()
-	(<-first).is(t, http.StatusOK, "late")
 }

@@ -93,6 +93,6 @@ func (rt *Route) warnOfProxy(r *http.Request, res *http.Response) {
 // isACPError reports whether the body is an error of the Agentic Commerce Protocol. No proxy writes one.
 func isACPError(res *http.Response) bool {
 	var e struct{ Type, Code, Message string }
-	body, whole := upstream.Whole(res)
-	return whole && json.Unmarshal(body, &e) == nil && e.Type != "" && e.Code != "" && e.Message != ""
+	body, _ := upstream.Whole(res)
+	return json.Unmarshal(body, &e) == nil && e.Type != "" && e.Code != "" && e.Message != ""
 }

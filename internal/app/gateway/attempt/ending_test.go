@@ -85,6 +85,15 @@ func TestAnErrorThatMayBeAProxysFreesNoKey(t *testing.T) {
 	})
 }
 
+// Lease mode runs again after any failure, and strict mode never does. So the log must not send an operator to look.
+func TestOnlyHoldModeDoubtsAProxysError(t *testing.T) {
+	cases := map[string]operation.Ending{hold: operation.Aborted, lease: operation.NothingDone, strict: operation.NothingDone}
+	forEach(t, cases, func(g *gateway, want operation.Ending) {
+		g.service.handle(answer(http.StatusServiceUnavailable, later, nginx))
+		require.Equal(g, want, g.pay(Answered).Ending)
+	})
+}
+
 func TestTheLogSaysWhichSettingOrHeaderDecidesAnOutcome(t *testing.T) {
 	for h, advice := range map[*head]string{
 		headOf(503, later, "Via: 1.1 a"): "the outcome is unknown, because the header Via shows a proxy.*nothing-done-on",

@@ -153,6 +153,16 @@ func TestTheRestOfALongResponseEndsWithItsAttempt(t *testing.T) {
 	})
 }
 
+// Otherwise the route would keep each request in memory, until the gateway stops.
+func TestTheContextOfACallEndsWithItsAttempt(t *testing.T) {
+	withGateway(t, hold, func(g *gateway) {
+		p := g.newPayment().begin()
+		ctx := p.ends(Answered).Response.Request.Context()
+		p.Close()
+		require.Error(g, ctx.Err())
+	})
+}
+
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }

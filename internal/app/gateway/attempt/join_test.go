@@ -82,6 +82,7 @@ func TestAStreamEndsOnlyTheWaitOfAClaim(t *testing.T) {
 		p, overQuota := g.newPayment(), errors.New("over the quota")
 		p.Claim.Admit = func() error {
 			p.publish(false)
+			time.Sleep(time.Millisecond) // whatever the stream wakes has its turn
 			return errors.Join(overQuota, p.Claim.Request.Context().Err())
 		}
 		require.EqualError(g, p.begin().ends(Refused).Err, overQuota.Error())

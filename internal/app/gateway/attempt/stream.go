@@ -82,7 +82,7 @@ func promisesBody(res *http.Response) bool {
 
 // IsReplayable reports whether the store has the whole response of this attempt. It assumes store-body. Call it before upstream.Take.
 func (o Outcome) IsReplayable() bool {
-	if o.Kind != Answered || o.State != operation.Recorded || o.Ending != operation.Finished {
+	if o.State != operation.Recorded || o.Ending != operation.Finished {
 		return false
 	}
 	body, whole := upstream.Whole(o.Response)
