@@ -69,6 +69,11 @@ func TestProbePage(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &results); err != nil || len(results) != 9 || !strings.Contains(said, fmt.Sprintf("runs %d of them", paid.Load())) {
 		t.Fatalf("%v, %d payments: %s%s", err, paid.Load(), said, out)
 	}
+	for _, r := range results {
+		if !strings.Contains(string(page), "| `"+r.Check+"` |") {
+			t.Errorf("the page lacks the check %s", r.Check)
+		}
+	}
 	probe(t, 4, "hapax probe -y -H 'X-Account: alice' -d 1 "+service.URL+"/payments") // all responses are empty
 }
 
