@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -17,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
@@ -193,15 +195,30 @@ func TestARetryWithoutAPlaceForAStreamDoesNotJoin(t *testing.T) {
 	requireEnd(t, first, "")
 }
 
-// The request releases its claim while it connects, and another one begins the stream.
+// gatedClaims is a store in which each claim waits for an item of turns.
+type gatedClaims struct {
+	operation.Store
+	turns chan struct{}
+}
+
+func (s gatedClaims) Claim(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {
+	<-s.turns
+	return s.Store.Claim(ctx, q, a)
+}
+
+// The request releases its claim while it connects, and another one begins the stream before it claims again.
 func TestARequestThatHasGot504DoesNotJoin(t *testing.T) {
 	t.Parallel()
 	silent, _, wake := silentService(t, nil)
 	g := startImpatient(t, newStore(t), silent, oneRoute(shared+", stream: true, stream-join: true, timeout: 20ms, max-wait: 1h, wait: 1h"))
+	turns := make(chan struct{}, 1)
+	turns <- struct{}{}
+	wrapStore(g.firstRoute(), func(store operation.Store) operation.Store { return gatedClaims{store, turns} })
 	g.pay("k").is(t, 504, "still-running")
 	s := newGenerator(t)
 	g.reload(s.service, oneRoute(joinable))
 	first := g.beginStream("k")
+	close(turns)
 	wake()
 	require.Equal(t, "in-progress", g.logged(`status=504 outcome=(\S+)`))
 	s.send(endPart)
