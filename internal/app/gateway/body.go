@@ -117,6 +117,13 @@ func (x *exchange) read() (err error) {
 	return nil
 }
 
+// requestWithBody returns a copy of the request that can pass to the service after read has taken its body.
+func (x *exchange) requestWithBody() *http.Request {
+	r := *x.request
+	r.Body = io.NopCloser(bytes.NewReader(x.body))
+	return &r
+}
+
 // tooDeep judges only plain JSON in UTF-8. In a compressed body or another charset, any byte can look
 // like a bracket or a quote. NUL and ESC are the signs of UTF-16, UTF-32 and ISO 2022.
 func tooDeep(h http.Header, body []byte, limit int) bool {

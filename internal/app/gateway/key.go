@@ -1,11 +1,9 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -121,10 +119,9 @@ func (x *exchange) passBuffered(keyErr error) error {
 		return refusal(problemStopping, nil)
 	}
 	x.g.noteUnprotected(x.route, x.request, keyErr)
-	withBody := *x.request
-	withBody.Body = io.NopCloser(bytes.NewReader(x.body))
+	withBody := x.requestWithBody()
 	x.leave()
-	x.route.plain.ServeHTTP(&x.response, &withBody)
+	x.route.plain.ServeHTTP(&x.response, withBody)
 	return cmp.Or(x.failed, errAnswered)
 }
 

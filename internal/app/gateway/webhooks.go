@@ -62,7 +62,7 @@ func (x *exchange) verify() (err error) {
 		}
 		return refusal(problemForged, err)
 	case x.event.Key == "":
-		rt.plain.ServeHTTP(&x.response, x.request)
+		rt.plain.ServeHTTP(&x.response, x.requestWithBody())
 		return cmp.Or(x.failed, errAnswered)
 	}
 	x.claim = rt.attempts.ClaimOf(x.request, &x.event)
