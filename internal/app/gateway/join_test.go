@@ -220,9 +220,11 @@ func TestARequestThatHasGot504DoesNotJoin(t *testing.T) {
 	first := g.beginStream("k")
 	close(turns)
 	wake()
-	require.Equal(t, "in-progress", g.logged(`status=504 outcome=(\S+)`))
+	until(t, func() bool { return g.earlyAttempts.Load() == 1 })
 	s.send(endPart)
 	requireEnd(t, first, "")
+	g.logged(`(?s)msg=request .*msg=request `)
+	require.Contains(t, g.out.String(), "status=504 outcome=in-progress")
 	require.Zero(t, silent.runs.Load())
 }
 
