@@ -43,9 +43,9 @@ type Call struct {
 	declined     bool // a try has ended as NotBegun
 }
 
-// Connect waits for a connection that rests, opens a new one, or gives up. That can take seconds.
+// Connect opens a connection, waits for one that rests, or gives up. That can take seconds.
 func (c *Call) Connect() {
-	if c.reuseAfterRest() {
+	if c.connectBesideRest() || c.reuseAfterRest() {
 		return
 	}
 	for c.Verdict == Unconnected || c.Verdict == Lapsed {

@@ -22,6 +22,7 @@ type findings struct {
 	mutedUntil            time.Time // the service is up, but does not answer probes
 	limitedUntil          time.Time // it counts them in a rate limit
 	sheddingUntil         time.Time // it answers 503, perhaps from a rate limit that counts them too
+	awaitsRestUntil       time.Time // it has not read a new connection while another one rested
 	downSince, failedAt   time.Time // the first and the last failure since an answer
 }
 
@@ -35,10 +36,11 @@ const (
 )
 
 const (
-	mutedTime     = time.Minute
-	limitedTime   = time.Hour
-	sheddingTime  = time.Second
-	greetingLasts = time.Hour
+	mutedTime      = time.Minute
+	limitedTime    = time.Hour
+	sheddingTime   = time.Second
+	awaitsRestTime = time.Minute
+	greetingLasts  = time.Hour
 )
 
 // plan is how a new connection is prepared for a request.
@@ -101,6 +103,12 @@ func (f *findings) needsUnusedConnection(hasBody bool) bool {
 
 // getsPathProbe reports whether the application may see the probes. That of Node, Go or a proxy does not.
 func (f *findings) getsPathProbe() bool { return f.server == nil || f.server.probe == pathProbe }
+
+// probesBesideRest reports whether one probe can show that the server reads a new connection while another one rests.
+func (f *findings) probesBesideRest(hasBody bool, now time.Time) bool {
+	s := f.known(now)
+	return s != nil && f.getsPathProbe() && !now.Before(f.awaitsRestUntil) && f.plan(s, hasBody, now).probes == 1
+}
 
 // greeted notes the server that has answered the greeting.
 func (f *findings) greeted(s *server) {

@@ -56,9 +56,28 @@ func (c *Call) Reuse() bool {
 	return false
 }
 
-// reuseAfterRest is Reuse for a connection that still rests. It waits for at most restTime, because the path probe of a
-// new connection may count in a rate limit, and a server with one thread reads no other connection while this one is
-// open. Node, Go and proxies have neither problem, so their requests do not wait.
+// connectBesideRest opens another connection while the others rest, so that the pool grows until no request must wait.
+// A server with one thread reads no other connection while one is open. So the new one must answer its probe within restTime.
+func (c *Call) connectBesideRest() bool {
+	o, hasBody := c.Once, len(c.Body) > 0
+	var tries bool
+	o.note(func(f *findings) { tries = f.probesBesideRest(hasBody, time.Now()) })
+	if !tries || !o.hasIdle() || !c.mayReuse() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(c.Request.Context(), restTime)
+	defer cancel()
+	conn, err := o.connect(c.Request.WithContext(ctx), hasBody)
+	if err != nil {
+		o.note(func(f *findings) { f.awaitsRestUntil = time.Now().Add(awaitsRestTime) })
+		return false
+	}
+	c.connection, c.Verdict = conn, Connected
+	return true
+}
+
+// reuseAfterRest is Reuse for a connection that still rests. It waits for at most restTime, because the server may have
+// only one thread. Node, Go and proxies read many connections, so their requests do not wait.
 func (c *Call) reuseAfterRest() bool {
 	var awaits bool
 	c.Once.note(func(f *findings) { awaits = f.getsPathProbe() })
@@ -103,6 +122,12 @@ func (o *Once) takeIdle() *connection {
 		}
 	}
 	return nil
+}
+
+func (o *Once) hasIdle() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.idle) > 0
 }
 
 // takeOldest removes the connection whose rest ends first, if all rest.

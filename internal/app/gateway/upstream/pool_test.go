@@ -43,12 +43,27 @@ func TestNoRequestCrossesTheCloseAfterAStream(t *testing.T) {
 	}
 }
 
-// A new connection would cost a probe, and a service with one thread would not read it.
+func TestShortStreamsInARowWaitForNoRestAndSoonNeedNoProbe(t *testing.T) {
+	inBubble(t, answering(likeUvicorn, stream), func(t *testing.T, f *fake) {
+		payTenTimes := func() {
+			for range 10 {
+				require.Zero(t, timed(func() { pay(t, f.once) }))
+				time.Sleep(restTime / 4)
+			}
+		}
+		payTenTimes()
+		probes := f.probes.Load()
+		payTenTimes()
+		require.Equal(t, probes, f.probes.Load())
+	})
+}
+
 func TestARequestWaitsForTheConnectionThatRests(t *testing.T) {
 	for _, probes := range []bool{true, false} {
 		inBubble(t, answering(likeUvicorn, stream), func(t *testing.T, f *fake) {
 			f.thread, f.once.options.Probe = make(chan struct{}, 1), probes
 			pay(t, f.once)
+			require.Equal(t, restTime, timed(func() { pay(t, f.once) }), "a service with one thread reads no other connection")
 			connections, probes := f.connections.Load(), f.probes.Load()
 			for _, gap := range []time.Duration{0, restTime / 2, restTime} {
 				time.Sleep(gap)
@@ -93,6 +108,7 @@ func TestAnIdleConnectionGoesBeforeOneThatRests(t *testing.T) {
 
 func TestEachConnectionThatRestsTakesOneRequest(t *testing.T) {
 	inBubble(t, answering(likeUvicorn, stream), func(t *testing.T, f *fake) {
+		f.once.options.Probe = false
 		pay(t, f.once)
 		took := make(chan time.Duration)
 		for range 2 {
@@ -104,6 +120,7 @@ func TestEachConnectionThatRestsTakesOneRequest(t *testing.T) {
 
 func TestARequestThatIsGivenUpDuringARestHasBegunNothing(t *testing.T) {
 	inBubble(t, answering(likeUvicorn, stream), func(t *testing.T, f *fake) {
+		f.thread = make(chan struct{}, 1)
 		pay(t, f.once)
 		ctx, cancel := context.WithTimeout(t.Context(), restTime/2)
 		defer cancel()
