@@ -11,8 +11,9 @@ type Format struct{ finished, failed *regexp.Regexp }
 const (
 	// hasError is a field that the SDKs raise as an error. Some servers send it in each event, with null or an empty value.
 	hasError = `"error":(\{"|"[^"])`
-	// errorEvent serves two APIs, because llama.cpp and LiteLLM mix their forms.
-	errorEvent = `^event:error$|^data:\{("type":"error"$|` + hasError + `)`
+	// errorEvent serves two APIs, because llama.cpp and LiteLLM mix their forms. Some servers send the error without
+	// a field name, or in a field of its own.
+	errorEvent = `^event:error$|^data:\{"type":"error"$|^(data:)?\{` + hasError + `|^error:\{`
 )
 
 // Formats has the values of stream-format. An event's name is in the line event, or in the field type, or in both.

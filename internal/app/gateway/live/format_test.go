@@ -25,6 +25,8 @@ var lastEvents = []struct {
 	{"openai", `data: {"error": {"message": "timeout", "code": 504}}` + "\n\ndata: [DONE]\n\n", finished},          // vLLM
 	{"openai", `data: {"error":{"code":500,"message":"Context size has been exceeded."}}` + "\n\n", failed},        // llama.cpp
 	{"openai", `data: {"id":"a","error":{"message":"gone"},"choices":[{"finish_reason":"error"}]}` + "\n", failed}, // OpenRouter
+	{"openai", `{"error":{"message":"out of memory"}}`, failed},
+	{"openai", `error: {"code":400,"message":"too long"}` + "\n\n", failed},
 	{"openai", `data: {"error":"overloaded"}` + "\n\n", failed},
 	{"openai", `data: {"code":"server_error","type":"error"}` + "\n\n", failed},
 	{"openai", "event: error\ndata: out of memory\n\n", failed},
