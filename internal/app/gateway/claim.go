@@ -31,6 +31,7 @@ func (g *generation) describeService(rt *route) error {
 		},
 		Naming: httpop.Naming{
 			Profile: rt.Profile, Route: rt.site, CanonicalJSON: true,
+			ExactNumbers:       rt.ByDigest(), // its retry would run again with other bytes. With a key, the fingerprints are released
 			FingerprintHeaders: httpop.CanonicalNames(slices.Concat(rt.CompareHeaders, overrideHeaders)),
 		},
 	}

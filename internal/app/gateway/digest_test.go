@@ -70,6 +70,9 @@ func TestADigestIgnoresTheFormOfTheBody(t *testing.T) {
 		g.callGzipped("k", gzipAt(timeSec, "book"), ann).is(t, 201, "run 3")
 	}
 	g.callGzipped("k", gzipAt(1, "pen"), ann).is(t, 201, "run 4")
+	g.do("POST /", `{"id":1234567890123456789,"a":1}`, ann, asJSON).is(t, 201, "run 5")
+	g.do("POST /", `{"a":1,"id":1234567890123456789}`, ann, asJSON).is(t, 201, "run 5")
+	g.do("POST /", `{"a":1,"id":1234567890123456788}`, ann, asJSON).is(t, 201, "run 6")
 }
 
 func TestNoKeyNamesTheRecordOfADigest(t *testing.T) {

@@ -22,6 +22,9 @@ func CanonicalJSON(text []byte) (canonical []byte, ok bool) {
 	return canonicalJSON(text, canonicalNumber)
 }
 
+// ExactJSON is CanonicalJSON, but a number that no double holds keeps its digits.
+func ExactJSON(text []byte) (canonical []byte, ok bool) { return canonicalJSON(text, exactNumber) }
+
 func canonicalJSON(text []byte, number func(token string) (string, bool)) (canonical []byte, ok bool) {
 	var compact bytes.Buffer
 	if json.Compact(&compact, text) != nil || !utf8.Valid(text) {

@@ -22,6 +22,7 @@ type Naming struct {
 	PerRoute           bool
 	FingerprintHeaders []string // canonical and sorted
 	CanonicalJSON      bool
+	ExactNumbers       bool // JSON with a number that no double holds has a canonical form too
 	OwnFingerprint     func(r *http.Request, body []byte) []byte
 }
 
@@ -179,7 +180,7 @@ func addQuery(d *digest.Digest, raw string) {
 // all others as they are. It does not check whether the body is valid: that is the handler's
 // task.
 func (c *Naming) addBody(d *digest.Digest, body []byte, kind bodyKind) {
-	if c.CanonicalJSON && kind.isJSON && addJSON(d, body) {
+	if c.CanonicalJSON && kind.isJSON && addJSON(d, body, c.ExactNumbers) {
 		return
 	}
 	if n := countDelimiters(body, kind.boundary); n > 0 {
@@ -208,12 +209,16 @@ func parsers(limit memlimit.Limit, processors int) int {
 }
 
 // addJSON adds nothing and returns false if body has no canonical form.
-func addJSON(d *digest.Digest, body []byte) bool {
+func addJSON(d *digest.Digest, body []byte, exactNumbers bool) bool {
 	if len(body) >= longJSONBytes {
 		longJSON <- struct{}{}
 		defer func() { <-longJSON }()
 	}
-	canonical, ok := digest.CanonicalJSON(body)
+	canonicalForm := digest.CanonicalJSON
+	if exactNumbers {
+		canonicalForm = digest.ExactJSON
+	}
+	canonical, ok := canonicalForm(body)
 	if ok {
 		d.Text("json")
 		d.Bytes(canonical)
