@@ -67,7 +67,7 @@ func opsFind(where *storeFlags) *cobra.Command {
 		case q.OrClaim && cmd.Flags().Changed("caller"):
 			return usageError("give --caller or --claim, but not both")
 		case q.OrClaim && !ops.IsClaim(*claim):
-			return exitError{exitUsage, errors.New("--claim takes one claim with its value, such as sub=ann. For all claims of a caller, use --caller\n" + ops.ClaimEscapes)}
+			return usageError("--claim takes one claim with its value, such as sub=ann. For all claims of a caller, use --caller\n%s", ops.ClaimEscapes)
 		case cmd.Flags().Changed("caller") && strings.TrimSpace(q.Caller) == "":
 			return usageError("--caller must not be empty")
 		case len(args) == 0 && q.Caller == "":

@@ -173,7 +173,7 @@ func TestAResetCutsAnAnswerOff(t *testing.T) {
 func TestAResetCutsAnErrorOverHTTP2Off(t *testing.T) {
 	headRead := make(chan struct{})
 	s := startGo(t, func(w http.ResponseWriter, r *http.Request) {
-		http.Error(w, "log", 401)
+		http.Error(w, "log", http.StatusUnauthorized)
 		_ = http.NewResponseController(w).Flush()
 		<-headRead
 		resetting(nil, r.Context().Value(connKey{}).(net.Conn), r)
