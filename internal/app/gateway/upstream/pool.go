@@ -62,7 +62,7 @@ func (c *Call) connectBesideRest() bool {
 	o, hasBody := c.Once, len(c.Body) > 0
 	var tries bool
 	o.note(func(f *findings) { tries = f.probesBesideRest(hasBody, time.Now()) })
-	if !tries || !o.hasIdle() || !c.mayReuse() {
+	if !tries || !o.hasIdle() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(c.Request.Context(), restTime)
