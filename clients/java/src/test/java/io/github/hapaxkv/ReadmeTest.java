@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import com.sun.net.httpserver.HttpServer;
 import java.io.IOException;
+import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -50,7 +51,8 @@ class ReadmeTest {
   @Test
   void aPaymentThatJoinsOutlastsAnInterrupt() throws Exception {
     Thread worker = Thread.currentThread();
-    HttpServer bank = HttpServer.create(new InetSocketAddress(Kit.HOST, 0), 0);
+    var loopback = new InetSocketAddress(InetAddress.getLoopbackAddress(), 0);
+    HttpServer bank = HttpServer.create(loopback, 0);
     bank.createContext(
         "/",
         exchange -> {
