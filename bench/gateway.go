@@ -106,6 +106,9 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 	}
 	defer gateway.stop()
 	var sent atomic.Uint64
+	if _, err := l.drive(gateway, db, &sent, 0); err != nil { // the admin port is open once a request is answered
+		return nil, err
+	}
 	var all []figures
 	for _, duration := range o.httpDurations() {
 		quiet, err := l.drive(other, nil, &sent, duration)
