@@ -34,7 +34,7 @@ func backUpFrozen(t *testing.T, kind string, f releases.Frozen) {
 	succeeds(t, "check", dest)
 	succeeds(t, "restore", dest, "--dir", fresh)
 	succeeds(t, "check", fresh)
-	r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", fresh)
+	r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", fresh, "--dedup-grace-period", briefGraceMilli)
 	r.await("Ready to accept connections")
 	awaitEndOfGrace(t, rdb)
 	got := releases.Answers{}

@@ -36,6 +36,10 @@ func serveFrozen(t *testing.T, f releases.Frozen, port string, args ...string) (
 	return r, rdb
 }
 
+// briefGraceMilli replaces the default grace period, with which each store of each release would take ten seconds.
+// TestServerOfARelease and TestClusterOfARelease keep the default.
+const briefGraceMilli = "200"
+
 // awaitEndOfGrace returns when the leases that had ended before the start count as ended again.
 func awaitEndOfGrace(t *testing.T, rdb *redis.Client) {
 	key := releases.Parts[0] + "_unknown"
@@ -82,7 +86,7 @@ func TestResultFilesOfARelease(t *testing.T) {
 	releases.Each(t, "results", func(t *testing.T, f releases.Frozen) {
 		data := filepath.Join(f.Dir, "data")
 		succeeds(t, "check", data)
-		r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", data)
+		r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", data, "--dedup-grace-period", briefGraceMilli)
 		r.await("Ready to accept connections")
 		awaitEndOfGrace(t, rdb)
 		got := releases.Answers{}
@@ -101,7 +105,7 @@ func TestBackupOfARelease(t *testing.T) {
 	releases.Each(t, "server", func(t *testing.T, f releases.Frozen) {
 		restored := filepath.Join(f.Dir, "restored")
 		succeeds(t, "restore", snapshots(t, filepath.Join(f.Dir, "data"))[0], "--dir", restored)
-		r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", restored)
+		r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", restored, "--dedup-grace-period", briefGraceMilli)
 		r.await("Ready to accept connections")
 		askFirstPart(t, f, rdb)
 	})
