@@ -4,6 +4,7 @@ import (
 	"encoding/csv"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,7 +19,7 @@ import (
 	"github.com/hapaxkv/hapax/e2e/harness"
 )
 
-// muteShop is a service that counts its payments by key. The first request with each key gets no answer.
+// muteShop is a service that counts its payments by key. The first request with each key but "finished" gets no answer.
 type muteShop struct {
 	mu       sync.Mutex
 	seen     map[string]bool
@@ -41,7 +42,7 @@ func (l *muteShop) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !isFirst || key != "unpaid":
 		l.payments[key]++
 	}
-	if isFirst {
+	if isFirst && key != "finished" {
 		_, _ = io.Copy(io.Discard, r.Body) // or the gateway may know that nothing ran
 		panic(http.ErrAbortHandler)
 	}
@@ -81,11 +82,15 @@ func replaceFile(t *testing.T, file, text string) {
 	}
 }
 
-// This follows the steps of missed-retries.md. Without the third, the clients that come back late pay twice.
+// This follows the steps of missed-retries.md. Without the third or the fourth, clients that come back late pay twice.
 func TestAChangeOfTheScopePaysNoStuckPaymentAgain(t *testing.T) {
 	t.Parallel()
-	for refuses, want := range map[bool]string{true: "map[early:1 late:1 unpaid:1 unsure:1]", false: "map[early:1 late:2 unpaid:1 unsure:2]"} {
-		t.Run(fmt.Sprint("the service refuses the keys: ", refuses), func(t *testing.T) {
+	for lastStep, want := range map[int]string{
+		2: "map[early:1 finished:2 late:2 unpaid:1 unsure:2]",
+		3: "map[early:1 finished:2 late:1 unpaid:1 unsure:1]",
+		4: "map[early:1 finished:1 late:1 unpaid:1 unsure:1]",
+	} {
+		t.Run(fmt.Sprint("up to step ", lastStep), func(t *testing.T) {
 			t.Parallel()
 			l := &muteShop{seen: map[string]bool{}, payments: map[string]int{}}
 			service := httptest.NewServer(l)
@@ -100,6 +105,7 @@ func TestAChangeOfTheScopePaysNoStuckPaymentAgain(t *testing.T) {
 			for _, key := range []string{"early", "late", "unpaid", "unsure"} {
 				harness.WantEqual(t, http.StatusBadGateway, pay(key))
 			}
+			harness.WantEqual(t, http.StatusOK, pay("finished"))
 			o, dir := harness.OperatorAt(t, store), t.TempDir()
 			o.Open()
 
@@ -108,14 +114,17 @@ func TestAChangeOfTheScopePaysNoStuckPaymentAgain(t *testing.T) {
 			risky := l.decide(t, filepath.Join(dir, "stuck.csv"))
 			o.Want(0, "", "resolve-many", "--file", filepath.Join(dir, "stuck.csv"), "--yes")
 			harness.WantEqual(t, http.StatusCreated, pay("early"))
-			if refuses {
-				l.mu.Lock()
+			l.mu.Lock()
+			if lastStep >= 3 {
 				l.refused = risky
-				l.mu.Unlock()
 			}
+			if lastStep >= 4 {
+				l.refused = slices.AppendSeq(l.refused, maps.Keys(l.payments))
+			}
+			l.mu.Unlock()
 			changeTheScope(t, g, config)
 
-			for _, key := range []string{"late", "unpaid", "unsure"} {
+			for _, key := range []string{"finished", "late", "unpaid", "unsure"} {
 				pay(key)
 			}
 			l.mu.Lock()
