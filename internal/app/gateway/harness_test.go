@@ -27,6 +27,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
+	"github.com/hapaxkv/hapax/internal/testkit/testlog"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -104,25 +105,8 @@ type running struct {
 	url     string
 	dial    func(ctx context.Context, network, addr string) (net.Conn, error)
 	client  *http.Client
-	out     *lockedText
+	out     *testlog.Buffer
 	stop    func()
-}
-
-type lockedText struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedText) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *lockedText) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
 }
 
 const secret = "the-signing-secret"
@@ -191,7 +175,7 @@ func newGateway(t *testing.T, options *redis.Options, upstream, file string) *ru
 	options.ContextTimeoutEnabled, options.DialerRetries, options.MaxRetries = true, 1, -1
 	rdb := redis.NewClient(options)
 	t.Cleanup(func() { rdb.Close() })
-	g := &running{t: t, file: path, hangups: make(chan os.Signal), store: hapax.New(rdb), out: &lockedText{}}
+	g := &running{t: t, file: path, hangups: make(chan os.Signal), store: hapax.New(rdb), out: &testlog.Buffer{}}
 	var gateway *Gateway
 	gateway, g.Process, err = NewProcess(config, hapaxstore.New(g.store), g.out)
 	require.NoError(t, err)

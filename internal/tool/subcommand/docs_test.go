@@ -22,6 +22,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/testkit/testlog"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
@@ -88,7 +89,7 @@ func runExample(t *testing.T, dir, command string) (printed string, code int) {
 	for _, w := range strings.Fields(args) {
 		words = append(words, strings.Trim(w, "'"))
 	}
-	out := new(output)
+	out := new(testlog.Buffer)
 	code = Run(&Process{Args: words, Dir: dir, Stdout: out, Stderr: out, Clocks: clock.NewManual(1_800_000_010_000)})
 	printed = strings.ReplaceAll(out.String(), filepath.ToSlash(dir)+"/", "")
 	return age.ReplaceAllString(printed, ", 90s old\n"), code

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
+	"github.com/hapaxkv/hapax/internal/testkit/testlog"
 )
 
 // The round trips with Redis and Valkey are in internal/testkit/transcript.
@@ -90,7 +91,7 @@ func TestExportOfFieldsThatExpire(t *testing.T) {
 	require.Contains(t, requireRefused(t, "--allow-loss", dir, file), "loss: fields that expire lose their deadlines. Keys: 2,")
 	requireFiles(t, out, 0)
 
-	printed := new(output)
+	printed := new(testlog.Buffer)
 	later := &Process{Args: []string{"export", dir, file}, Stdout: printed, Stderr: printed, Clocks: clock.NewManual(4102444800001)}
 	require.Zero(t, Run(later), printed)
 	require.Contains(t, printed.String(), "Keys: 1,")

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -17,27 +16,10 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
+	"github.com/hapaxkv/hapax/internal/testkit/testlog"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 	"github.com/hapaxkv/hapax/internal/testkit/transcript"
 )
-
-// output collects what a tool prints, while the test reads it.
-type output struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.String()
-}
 
 // running is a tool that runs in this process.
 type running struct {
@@ -46,7 +28,7 @@ type running struct {
 	signals        chan os.Signal
 	done           chan struct{}
 	code           int
-	stdout, stderr output
+	stdout, stderr testlog.Buffer
 }
 
 func begin(t *testing.T, stdin string, args ...string) *running {

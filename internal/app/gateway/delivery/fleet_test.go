@@ -1,7 +1,6 @@
 package delivery_test
 
 import (
-	"bytes"
 	"io"
 	"net"
 	"net/http"
@@ -26,6 +25,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
+	"github.com/hapaxkv/hapax/internal/testkit/testlog"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -42,7 +42,7 @@ type fleet struct {
 	rdb      *redis.Client
 	store    store.Store
 	events   sync.Map // the name of an event, by the keys of its records
-	log      lockedText
+	log      testlog.Buffer
 }
 
 func withFleet(t *testing.T, play func(*fleet)) {
@@ -173,23 +173,6 @@ func (f *fleet) logged(times int, pattern string) {
 }
 
 const alarm = "level=(WARN|ERROR)"
-
-type lockedText struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *lockedText) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *lockedText) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
 
 // service runs outside the bubble, whose clock stands still while a connection is open. So it answers at once, and
 // closes each connection. For a slow service, see gateway.slowDown.

@@ -3,6 +3,7 @@ package process
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -10,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,6 +21,7 @@ import (
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
+	"github.com/hapaxkv/hapax/internal/testkit/testlog"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -55,23 +56,6 @@ func pay(t *testing.T, url string) (status int) {
 	return res.StatusCode
 }
 
-type lockedText struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedText) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *lockedText) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 func until(t *testing.T, happened func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * patience); !happened(); time.Sleep(5 * time.Millisecond) {
@@ -102,7 +86,7 @@ func TestTheReloadSocketTellsTheOutcome(t *testing.T) {
 		}
 	}))
 	defer s.Close()
-	file, notices := filepath.Join(t.TempDir(), "gateway.yaml"), &lockedText{}
+	file, notices := filepath.Join(t.TempDir(), "gateway.yaml"), &testlog.Buffer{}
 	write := func(route string) {
 		require.NoError(t, os.WriteFile(file, []byte("routes: [{upstream: '"+s.URL+"', "+route+"}]"), 0o600))
 	}
@@ -132,12 +116,13 @@ func TestTheReloadSocketTellsTheOutcome(t *testing.T) {
 
 func TestASlowReaderOfTheLogDelaysNoRequest(t *testing.T) {
 	t.Parallel()
-	out := &lockedText{}
-	out.mu.Lock()
-	log := NewLog(out, "json")
+	unread, pipe := io.Pipe()
+	defer pipe.Close()
+	log := NewLog(pipe, "json")
 	for range 3 * maxWaitingBytes >> 16 {
 		log.Info(strings.Repeat("x", 1<<16))
 	}
-	out.mu.Unlock()
+	out := &testlog.Buffer{}
+	go func() { _, _ = io.Copy(out, unread) }() // until the pipe is closed
 	until(t, func() bool { return strings.Contains(out.String(), `"msg":"Dropped lines`) })
 }
