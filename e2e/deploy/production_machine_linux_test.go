@@ -23,7 +23,7 @@ import (
 type machine struct {
 	t             *testing.T
 	address, root string
-	local         *strings.Replacer // turns the paths and addresses of the manual into those of this machine
+	local         replacer // turns the paths and addresses of the manual into those of this machine
 	units         map[string]*service
 	sandboxed     bool // units with ProtectSystem=strict get that part of their sandbox, which needs root
 }
@@ -39,7 +39,7 @@ func newMachine(t *testing.T, address string, replacements ...string) *machine {
 	m := &machine{t: t, address: address, root: t.TempDir(), units: map[string]*service{}}
 	harness.OutputOf(t, nil, "bash", "-c", `cd "$0" && mkdir -p etc/{default,systemd/system} usr/local/bin var/lib && touch variables`, m.root)
 	paths := []string{"/etc/", m.root + "/etc/", "/usr/local/", m.root + "/usr/local/", "/var/", m.root + "/var/", "/run/", m.root + "/run/"}
-	m.local = strings.NewReplacer(slices.Concat(replacements, paths, []string{"id -u hapax", "id -u", "id -g hapax", "id -g", " -u hapax", "", " -o hapax", "", " -g hapax", ""})...)
+	m.local = newReplacer(slices.Concat(replacements, paths, []string{"id -u hapax", "id -u", "id -g hapax", "id -g", " -u hapax", "", " -o hapax", "", " -g hapax", ""})...)
 	return m
 }
 
