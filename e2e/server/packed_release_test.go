@@ -91,7 +91,14 @@ func (s *stepped) sortedKeys() (keys []string) {
 	return keys
 }
 
-func (d *differential) open() { d.do("!open", map[bool]string{true: "slots"}[d.slots]) }
+// open also removes the expired keys that the start has kept. How many it keeps depends on the size of the entries.
+func (d *differential) open() {
+	d.do("!open", map[bool]string{true: "slots"}[d.slots])
+	for _, db := range []string{"1", "0"} {
+		d.do("SELECT", db)
+		harness.WantEqual(d.t, d.theirs.sortedKeys(), d.ours.sortedKeys()) // the events differ
+	}
+}
 
 // leaveResultFile leaves what a crash can. A start removes that file, and numbers new ones from there.
 func (d *differential) leaveResultFile(id uint32) {
