@@ -53,6 +53,9 @@ func (r *inboxRun) fillDisk(dir string, kill bool) (breaks int) {
 	}
 	g.Start()
 	r.awaitIntake()
+	if r.cluster != nil {
+		r.cluster.AwaitAll() // the test's client may still be at a former leader, which refuses until it has caught up
+	}
 	r.endLeases()
 	return 1
 }
