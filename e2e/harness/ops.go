@@ -92,8 +92,10 @@ type Shown struct {
 func (o Operator) JSON(into any, args ...string) {
 	o.T.Helper()
 	cmd := o.Command(append(args, "--json")...)
+	var complaint strings.Builder
+	cmd.Stderr = &complaint
 	if out, err := cmd.Output(); err != nil || json.Unmarshal(out, into) != nil {
-		o.T.Fatalf("hapax ops %q: %v: %s", args, err, out)
+		o.T.Fatalf("hapax ops %q: %v: %s%.2000s", args, err, &complaint, out)
 	}
 }
 
