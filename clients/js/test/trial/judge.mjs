@@ -68,7 +68,11 @@ function* quiet(plan, _, run) {
   const expected = hasOutage(plan)
     ? /did not happen|Look it up|Waiting for the store|Cannot (keep|reconcile)/
     : /did not happen/;
-  yield* run.output.split('\n').filter((line) => line.includes('Warning: ') && !expected.test(line));
+  // BullMQ reads the clock twice for the pause of its limiter. After a stall between the two, that pause is negative.
+  const isBullMQs = (line) => plan.worker.limiter && line.includes('TimeoutNegativeWarning');
+  yield* run.output
+    .split('\n')
+    .filter((line) => line.includes('Warning: ') && !expected.test(line) && !isBullMQs(line));
 }
 
 export const violations = (plan, plain, run) =>
