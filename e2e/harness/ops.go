@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -47,12 +48,15 @@ func (o Operator) Command(args ...string) *exec.Cmd {
 	return cmd
 }
 
+// searching is the line that a search prints after a second, so only a slow machine shows it.
+var searching = regexp.MustCompile(`(?m)^Searching: \d+%, \d+ found\n`)
+
 // Want runs a command, and checks its exit code and that it prints text. No output may control a terminal.
 func (o Operator) Want(code int, text string, args ...string) string {
 	o.T.Helper()
 	cmd := o.Command(args...)
 	bytes, _ := cmd.CombinedOutput()
-	out := string(bytes)
+	out := searching.ReplaceAllString(string(bytes), "")
 	if cmd.ProcessState.ExitCode() != code || !strings.Contains(out, text) {
 		o.T.Fatalf("hapax ops %q: want exit code %d and %q, got %d:\n%s", args, code, text, cmd.ProcessState.ExitCode(), out)
 	}
