@@ -341,7 +341,10 @@ func (h *health) fail(now time.Time, d Delivery, a Attempt, report Report) {
 		h.recovery.credit--
 	}
 	if d.Queue.IsRetry() {
-		q.failed, q.credit = true, max(0, q.credit-1)
+		q.failed = true
+		if began := now.Add(-a.Took); !began.Before(q.revived) { // an attempt from the outage says nothing about the recovery
+			q.credit = max(0, q.credit-1)
+		}
 		if report.State == Waiting { // a dead letter causes no more load
 			q.restUntil = now.Add(min(h.rules.RetryDelay, shortPause))
 		}
