@@ -406,7 +406,7 @@ func TestAHangingLaneDoesNotProlongAnOutage(t *testing.T) {
 // With this seed, a lane's early retry expired while hanging retries had the places, and its event waited for two minutes.
 func TestAnEarlyRetryWaitsForAPlace(t *testing.T) { holds(t, 1018093) }
 
-// With this seed, a retry that began in the outage times out just after another lane has shown the recovery.
+// With this seed, a retry hung in the outage and timed out just after the service was back. That used up its lane's early retry.
 func TestARetryFromTheOutageLeavesTheEarlyRetry(t *testing.T) { holds(t, 1799153530) }
 
 func holds(t *testing.T, seed uint64) bool {
