@@ -14,7 +14,7 @@
   <version>1</version>
 
   <properties>
-    <hapax.version>0.14.0</hapax.version>
+    <hapax.version>0.15.0</hapax.version>
   </properties>
 
   <dependencies>
