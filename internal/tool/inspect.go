@@ -18,6 +18,8 @@ import (
 	"path"
 	"strconv"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/hapaxkv/hapax/internal/base/timetext"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -149,17 +151,7 @@ func milliTime(milli int64) string {
 }
 
 // sizeText formats a number of bytes for people.
-func sizeText(n int64) string {
-	const unit = 1 << 10
-	if n < unit {
-		return strconv.FormatInt(n, 10) + " bytes"
-	}
-	value, names := float64(n)/unit, "KMGTPE"
-	for value >= unit {
-		value, names = value/unit, names[1:]
-	}
-	return fmt.Sprintf("%.1f %ciB", value, names[0])
-}
+func sizeText(n int64) string { return humanize.IBytes(uint64(n)) }
 
 // counted returns text such as "1 record" or "2 records".
 func counted[N int | int64](n N, what string) string {

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
@@ -106,13 +108,4 @@ func FormatSlots(ranges []slotmap.Range) string {
 }
 
 // Size returns a number of bytes for people.
-func Size(bytes int64) string {
-	if bytes < 1024 {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	v, units := float64(bytes)/1024, "KMGTPE"
-	for v >= 1024 {
-		v, units = v/1024, units[1:]
-	}
-	return fmt.Sprintf("%.1f %ciB", v, units[0])
-}
+func Size(bytes int64) string { return humanize.IBytes(uint64(max(bytes, 0))) }

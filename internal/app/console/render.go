@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
@@ -123,14 +125,8 @@ func span(d time.Duration) string {
 // moment returns a time to look up in logs.
 func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// count returns a number that is not negative, with commas.
-func count[N int | int64](n N) string {
-	text := strconv.FormatInt(int64(n), 10)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
+// count returns a number with commas.
+func count[N int | int64](n N) string { return humanize.Comma(int64(n)) }
 
 // counted returns a number and the words that fit it.
 func counted(n int64, one, many string) string {
@@ -151,10 +147,4 @@ func figure(v float64) string {
 	return strconv.FormatFloat(v, 'g', 2, 64)
 }
 
-func size(bytes int64) string {
-	v, units := float64(bytes), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
-	for v >= 1024 && len(units) > 1 {
-		v, units = v/1024, units[1:]
-	}
-	return figure(v) + " " + units[0]
-}
+func size(bytes int64) string { return humanize.IBytes(uint64(max(bytes, 0))) }

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strconv"
 	"strings"
 	"unicode"
 
+	"github.com/coreos/go-systemd/v22/activation"
+	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 )
 
@@ -29,11 +30,7 @@ func Notify(socket string, lines ...string) error {
 }
 
 // Reloading returns the message that begins a reload. Type=notify-reload ignores it without the time.
-func Reloading() string {
-	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // fails only for an unknown clock
-	return fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", now.Nano()/1000)
-}
+func Reloading() string { return daemon.SdNotifyReloading + "\n" + daemon.SdNotifyMonotonicUsec() }
 
 // Status returns the message that makes systemctl status show text, or nothing if text is empty. systemd ignores a
 // message of more than 4 KiB or with invalid UTF-8, and would take a second line for another command.
@@ -52,23 +49,11 @@ type Socket struct {
 
 // Sockets returns the sockets that were passed to this process. Call it once.
 func Sockets() (all []Socket, err error) {
-	const firstDescriptor = 3
-	if os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) { // they are meant for a parent
-		return nil, nil
-	}
-	count, err := strconv.Atoi(os.Getenv("LISTEN_FDS"))
-	if err != nil || count < 0 {
-		return nil, fmt.Errorf("LISTEN_FDS is %q, not a number of sockets", os.Getenv("LISTEN_FDS"))
-	}
-	names := os.Getenv("LISTEN_FDNAMES")
-	for i := range count {
-		var s Socket
-		s.Name, names, _ = strings.Cut(names, ":")
-		fd := firstDescriptor + i
+	for _, file := range activation.Files(false) {
+		s, fd := Socket{Name: file.Name(), file: file}, int(file.Fd())
 		if kind, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM || isConnected(fd) {
 			return nil, fmt.Errorf("descriptor %d of LISTEN_FDS is no listening socket. Use ListenStream= and Accept=no", fd)
 		}
-		s.file = os.NewFile(uintptr(fd), s.Name)
 		if s.Listener, err = net.FileListener(s.file); err != nil {
 			return nil, fmt.Errorf("descriptor %d of LISTEN_FDS: %w", fd, err)
 		}

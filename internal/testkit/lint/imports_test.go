@@ -18,7 +18,8 @@ var shared = []string{"internal/base", "internal/slotmap", "internal/sqltable", 
 // serverLibraries are all that the server may import of other modules. CONTRIBUTING.md gives the reason for each.
 var serverLibraries = []string{
 	"golang.org/x/sys", "golang.org/x/term", "github.com/tidwall/redcon", "github.com/prometheus", "go.etcd.io/raft",
-	"google.golang.org/protobuf", "github.com/klauspost/compress", "github.com/cespare/xxhash",
+	"google.golang.org/protobuf", "github.com/klauspost/compress", "github.com/cespare/xxhash", "golang.org/x/text",
+	"github.com/coreos/go-systemd", "github.com/dustin/go-humanize",
 }
 
 // drivers says which folders of internal/app may import a driver, or a backend that has one.
