@@ -25,5 +25,5 @@ if [[ $section != *[![:space:]]* ]]; then
 fi
 
 source=https://github.com/${GH_REPO:-hapaxkv/hapax}/blob/$tag
-preface='[The manual](docs/operating/install.md) says which file to take. If you skip a release, read [its notes](#upgrades) too.'
+preface='[The manual](docs/operating/install.md) says which file to take. If you skip a release, read [the steps for older releases](#older-releases).'
 printf '%s\n' "$preface$section" | sed -E "s|]\(#|](CHANGELOG.md#|g; s|]\(([^):]+)\)|]($source/\1)|g"
