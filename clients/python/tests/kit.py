@@ -181,7 +181,6 @@ _ERRORS = {
     "refuse": b"-MISCONF the disk is full\r\n",
     "forbid": b"-NOPERM no\r\n",
     "old": b"-ERR wrong number of arguments for 'dedup' command\r\n",
-    "no keys": b"*2\r\n$1\r\n0\r\n*0\r\n",
 }
 
 
@@ -191,7 +190,7 @@ class Proxy(contextlib.AbstractContextManager):
     "request" and "reply" lose that and close the connection. "silence" loses the reply and leaves it open.
     "late" closes the connection, and keeps the request for `deliver`. "refuse" answers with an error.
     "close" closes the connection after the reply. "forbid" answers that the user lacks the permission.
-    "old" answers as an earlier release does to an option that it does not know. "no keys" ends a scan.
+    "old" answers as an earlier release does to an option that it does not know.
     """
 
     def __init__(self, target):

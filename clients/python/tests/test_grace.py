@@ -257,14 +257,11 @@ def test_a_shutdown_ends_the_wait(proxy, db, key, shut_down):
             client.run(key, never, mode="lease", lease=HOUR)
 
 
-def test_an_older_server_gets_claims_without_grace(connect, proxy, key, monkeypatch, caplog):
-    client = connect(proxy)
+def test_nothing_runs_with_a_server_that_is_too_old(connect, proxy, key):
     proxy.fault = lambda request: "old" if b"GRACE" in request else None
-    for now_ms in 0, 59_999, 60_000:
-        monkeypatch.setattr("hapax._server_store._clock", SimpleNamespace(now_ms=lambda now_ms=now_ms: now_ms))
-        assert client.run(f"{key}{now_ms}", lambda op: 7, lease=HOUR) == (7, False)
-    assert [b"GRACE" in request for request in claims(proxy)] == [True, False, False, True, False]
-    assert caplog.text.count("too old for DEDUP CLAIM with GRACE") == 1
+    with pytest.raises(hapax.StoreUnavailable, match="too old for this library: upgrade it"):
+        connect(proxy).run(key, never, lease=HOUR)
+    assert [b"GRACE" in request for request in claims(proxy)] == [True]
 
 
 @pytest.mark.parametrize(

@@ -105,13 +105,6 @@ def test_operations_run_once_while_a_group_joins_and_slots_move(library, wrap, a
             refused.result()
 
 
-def test_a_search_on_a_server_without_cluster_cursors(proxy, key):
-    client = hapax.Client(redis.Redis("127.0.0.1", proxy.port), timeout=TIMEOUT)
-    leave_unknown(client, [key])
-    proxy.fault = lambda request: "no keys" if b"%d" % (1 << 62) in request else None
-    eventually(lambda: list(client._sweep._unknown(key)) == [key])
-
-
 def test_a_group_that_hangs_holds_up_only_its_own_keys(add_group, clock):
     first = add_group()
     move("8192-16383", add_group(first))

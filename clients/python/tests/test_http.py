@@ -14,23 +14,26 @@ from urllib.parse import unquote
 import pytest
 import redis
 import redis.asyncio
-from kit import HOUR, MODES, TIMEOUT, VECTORS, eventually, patient, store_as_released
+from kit import HOUR, MODES, TIMEOUT, VECTORS, eventually, patient
+from released import import_release
 
 import hapax
-from hapax import _digest, _request, _stored, asgi, wsgi
+from hapax import _digest, _request, _stored, asgi
 
 
 class Site:
     """A handler behind the middleware. `handler` gets the body, and returns status, headers and body."""
 
-    def __init__(self, library, loop, port, handler=None, twice=False, **settings):
+    def __init__(self, library, loop, port, handler=None, twice=False, package=hapax, **settings):
         self.is_wsgi, self.loop, self.runs, self.seen = library is redis, loop, 0, None
         self.handler = handler or (lambda body: (201, [], body))
         connection = library.Redis(host="127.0.0.1", port=port)
-        self.client = (hapax.Client if self.is_wsgi else hapax.AsyncClient)(connection, timeout=TIMEOUT)
+        self.client = (package.Client if self.is_wsgi else package.AsyncClient)(connection, timeout=TIMEOUT)
         self.app = self._wsgi if self.is_wsgi else self._asgi
         for _ in range(1 + twice):
-            self.app = (wsgi if self.is_wsgi else asgi).IdempotencyMiddleware(self.app, self.client, **settings)
+            self.app = (package.wsgi if self.is_wsgi else package.asgi).IdempotencyMiddleware(
+                self.app, self.client, **settings
+            )
 
     def _wsgi(self, environ, start_response):
         self.runs, self.seen = self.runs + 1, environ.get("HTTP_ACCEPT_ENCODING")
@@ -184,7 +187,7 @@ def test_vectors_of_statuses(site):
 
 def provoke(site, db, proxy, clock, name, profile):
     def make(handler=None, **settings):
-        return site(handler, **{"profile": profile, "port": proxy.port, "no_upgrade_marks": True, **settings})
+        return site(handler, **{"profile": profile, "port": proxy.port, **settings})
 
     def resolve(body):
         patient(db).dedup_accept(record_key(s, db), record(s, db)["token"], "the result of an operator")
@@ -557,18 +560,19 @@ def test_a_request_that_is_passed_again_is_protected(site):
 
 def test_vectors_of_profiles(site, db):
     for v, profile in itertools.product(VECTORS["textKeys"], ["stripe", "acp"]):
-        s = site(profile=profile, no_upgrade_marks=True)
+        s = site(profile=profile)
         got = s.post(v["value"])
         if "key" in v:
             assert record(s, db)["label"] == ("POST /pay " + v["key"]).encode()[:512].decode(errors="ignore")
         else:
             assert b"malformed_key" in got.body, v
-    for v in VECTORS["profileIDs"]:
+    for v, is_mark in itertools.product(VECTORS["profileIDs"], [True, False]):
         s = site(lambda body: (200, [], operation_id()), profile=v["profile"], caller=caller_of(v))
+        older, label = f"{s.app.prefix}{{{v['olderID']}}}", v["markLabel"] if is_mark else "POST /pay"
+        token = patient(db).dedup_claim(older, HOUR, label=label).token
+        patient(db).dedup_accept(older, token, _stored.encode(200, [], b"older"))
         lines = [(name, ", ".join(values)) for name, values in v.get("headers", {}).items()]
-        assert s.post(v["key"], target=v["target"], headers=lines).body.decode() == v["id"]
-        mark = patient(db).dedup_info(f"{s.app.prefix}{{{v['olderID']}}}", tokens=True)
-        assert (mark["label"], mark["result"]) == (v["markLabel"], b"hapax-httpidem-moved-v1")
+        assert s.post(v["key"], target=v["target"], headers=lines).body.decode() == (v["id"] if is_mark else "older")
     for v in VECTORS["redirectIDs"]:
         s = site(lambda body: (307, [("Location", "/next")], operation_id()), caller=lambda request: "tenant-1")
         assert [s.post(target=path).body.decode() for path in ("/pay", "/next")] == [v["id"], v["next"]]
@@ -610,54 +614,45 @@ def test_acp_repeats_the_headers_of_each_request(site):
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("profile", ["stripe", "acp"])
-def test_a_rolling_upgrade(site, key, mode, profile):
+def test_a_record_at_the_older_id(site, db, key, mode, profile):
     """The profile ietf has the ids that every profile had in v0.3."""
-    old, new = (site(profile=one, mode=mode, prefix=key) for one in ("ietf", profile))
-    unmarked = site(profile=profile, mode=mode, prefix=key, no_upgrade_marks=True)
-    assert old.post("a").status == 201 and new.post("a").replayed and unmarked.post("a").replayed
-    assert new.post("b").status == 201 and old.post("b").problem == "store-unavailable"
-    assert unmarked.post("b").replayed
-    assert unmarked.post("c").status == 201 and new.post("c").replayed
-    assert (old.runs, new.runs, unmarked.runs) == (1, 1, 1)
+    old, new = (site(profile=one, mode=mode, prefix=key, no_upgrade_marks=False) for one in ("ietf", profile))
+    assert old.post("a").status == 201 and new.post("a").replayed
+    assert (new.post("b").status, new.runs, len(db.keys(key + "*"))) == (201, 1, 2)
+
+
+@pytest.fixture(scope="module")
+def marking_release(tmp_path_factory):
+    """The last release that writes upgrade marks."""
+    return import_release("v0.14", tmp_path_factory.mktemp("release"))
+
+
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("profile", ["stripe", "acp"])
+def test_beside_a_release_that_writes_upgrade_marks(site, marking_release, key, mode, profile):
+    settings = {"profile": profile, "mode": mode, "prefix": key, "caller": lambda request: "ann"}
+    old, new = site(package=marking_release, **settings), site(**settings)
+    for name, first, second in ("a", old, new), ("b", new, old):
+        assert first.post(name, name.encode()).status == 201
+        for got in second.post(name, name.encode()), first.post(name, name.encode()):
+            assert (got.body, got.replayed) == (name.encode(), True)
+    assert (old.runs, new.runs) == (1, 1)
 
 
 @pytest.mark.parametrize(
     ("mode", "released"), [("hold", False), ("hold", True), ("lease", False), ("lease", True), ("strict", False)]
 )
-def test_an_open_upgrade_mark_is_finished(site, db, key, mode, released):
-    """Its writer has died. If the mark stayed open, an older instance could get the key later."""
-    client, name, label = patient(db), f"{key}{{{_request.operation_id('', b'k', None)}}}", "upgrade mark: x"
+def test_an_unfinished_upgrade_mark_is_no_record(site, marking_release, db, key, mode, released):
+    client, name, label = patient(db), f"{key}{{{_request.operation_id('ann', b'k', None)}}}", "upgrade mark: x"
     if mode == "strict":
         client.idem_begin(name, "another body", "v1 " + label, HOUR)
     else:
         claim = client.dedup_claim(name, HOUR, fingerprint="another body", hold=mode == "hold", label=label)
         if released:
             client.dedup_abandon(name, claim.token)
-
-    def handler(body):
-        mark = client.idem_await(name, "another body", 0).result if mode == "strict" else None
-        return 201, [], mark or client.dedup_info(name, tokens=True)["result"]
-
-    assert site(handler, profile="acp", mode=mode, prefix=key).post().body == b"hapax-httpidem-moved-v1"
-
-
-def test_no_work_starts_while_an_upgrade_mark_stays_open(site, db, proxy, key):
-    patient(db).dedup_claim(f"{key}{{{_request.operation_id('', b'k', None)}}}", HOUR, label="upgrade mark: x")
-    proxy.fault = lambda request: "refuse" if b"moved-v1" in request else None
-    s = site(profile="acp", prefix=key, port=proxy.port)
-    assert (s.post().status, s.runs, sum(b"moved-v1" in request for request in proxy.requests)) == (503, 0, 3)
-
-
-def test_an_older_instance_that_is_quicker_than_the_mark(site, db, proxy, key):
-    def overtake(request):
-        proxy.before_reply = lambda request: None
-        store_as_released(
-            db, f"{key}{{{_request.operation_id('', b'k', None)}}}", content, _stored.encode(200, [], b"old")
-        )
-
-    s, content = site(profile="acp", prefix=key, port=proxy.port), VECTORS["fingerprints"][4]["fingerprint"]
-    proxy.before_reply = lambda request: b"DEDUP" in request and overtake(request)
-    assert (s.post(body=b"").body, s.runs) == (b"old", 0)
+    settings = {"profile": "acp", "mode": mode, "prefix": key, "caller": lambda request: "ann"}
+    old, new = site(package=marking_release, **settings), site(**settings)
+    assert new.post().status == 201 and old.post().replayed and new.post().replayed
 
 
 @pytest.mark.parametrize("mode", MODES)

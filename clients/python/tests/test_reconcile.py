@@ -55,18 +55,6 @@ def test_retentions(db, key, options, open_days, ended_days):
         assert (held, record(db, name)["retain_ms"]) == (open_days * DAY_MS, ended_days * DAY_MS)
 
 
-def test_a_server_that_cannot_shorten_the_retention(connect, proxy, db, key, clock):
-    def run(name):
-        return client.run(key + name, lambda op: record(db, op.id)["retain_ms"] // DAY_MS, lease=HOUR).value
-
-    client = connect(proxy)
-    proxy.fault = lambda request: "old" if b"ACCEPT" in request and b"RETAIN" in request else None
-    assert [run("a"), run("b"), run("a")] == [30, 1, 30]
-    proxy.repair()
-    clock.skip(61)
-    assert [run("c"), run("d")] == [1, 30]
-
-
 def test_an_attempt_says_why_its_outcome_is_unknown(client, db, key):
     def fail(op):
         raise TimeoutError("the card of Ann")

@@ -429,13 +429,6 @@ def test_another_card_after_one_was_declined(any_client, key, mode):
         charge(any_client, key + "2", "good", mode=mode)
 
 
-def test_a_server_that_cannot_forget_still_releases(connect, proxy, key):
-    proxy.fault = lambda request: "old" if b"FORGET" in request else None
-    for _ in range(2):
-        with pytest.raises(Declined):
-            charge(connect(proxy), key, "declined")
-
-
 @pytest.mark.parametrize("modes", [("hold", "strict"), ("strict", "lease")])
 def test_a_record_of_another_mode(any_client, key, modes):
     any_client.run(key, lambda op: 1, mode=modes[0])

@@ -12,7 +12,7 @@ from kit import ROOT, since
 from test_django import shop  # noqa: F401, because the fixture configures Django
 
 import hapax
-from hapax import _log
+from hapax import _log, _request
 
 TABLE = json.loads((ROOT / "conformance/testdata/situations.json").read_text(encoding="utf-8"))
 ADAPTERS = Flask, Starlette, FastApiRoute, Django, DjangoMiddleware, RestFramework, RestFrameworkMiddleware
@@ -57,7 +57,7 @@ def ends(how, handled_as, first, retry):
         s = site(how, handled_as)
         assert [s.send(), s.send()] == [(first, False), retry]
         assert s.runs == 1 + (retry == (first, False))
-        # v0.4 freed the key, as this setting does. Django's decorator has always seen the exception itself.
+        # The warning names the setting that frees the key. Django's decorator has always seen the exception itself.
         if handled_as in (401, 403) and retry == "outcome-unknown" and type(s) is not Django:
             assert "nothing_done_on" in log()[0]
 
@@ -268,10 +268,11 @@ def test_a_response_of_an_earlier_release(site, other_name, retry):
 
 
 @pytest.mark.parametrize("adapter", [Django])
-def test_an_earlier_release_does_not_run_what_a_tenant_has_run(site):
-    with with_tenants(site) as s:
-        assert s.send() == NEW
-    assert site(caller=lambda request: "auth.user:1000").send() == "store-unavailable"
+def test_an_upgrade_mark_is_no_record_of_a_tenant(site, store):
+    older_id, client = _request.operation_id("auth.user:1000", b"k", None), store.client()
+    claim = client.dedup_claim(f"httpidem:{{{older_id}}}", 3600, label="upgrade mark: the operation is x")
+    client.dedup_accept(f"httpidem:{{{older_id}}}", claim.token, "hapax-httpidem-moved-v1")
+    tenants(site, None)
 
 
 @pytest.mark.parametrize("adapter", [Django])

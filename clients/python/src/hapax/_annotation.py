@@ -88,8 +88,8 @@ class Annotation:
     """A compiled return annotation, which gives decoded values their classes.
 
     It warns if the annotation names a class whose objects cannot be stored, unless `also` accepts it. That is not an
-    error, because the function may never return such an object, and it ran in earlier releases. A name that is not
-    defined, as after an import under TYPE_CHECKING, stands for any value.
+    error, because the function may never return such an object. A name that is not defined, as after an import under
+    TYPE_CHECKING, stands for any value.
     """
 
     def __init__(self, hint: Hint, also: Callable[[type], bool] = lambda kind: False) -> None:

@@ -63,8 +63,7 @@ class Identity:
     def id_fingerprint(self) -> Fingerprint:
         """Return the fingerprint of a task whose key is its id.
 
-        Earlier releases compared no arguments for such a task. The arguments go into marks, and not into the
-        fingerprint itself, so that workers of those releases can share the records.
+        The arguments go into marks, and not into the fingerprint itself, because stored records have none in theirs.
         """
         request = self._task.request
         first = request.get(FIRST_ARGUMENTS) or (request.headers or {}).get(FIRST_ARGUMENTS)

@@ -19,7 +19,7 @@ from ._stored import MAX_RESULT_BYTES
 
 _RESULTS = (AsyncResult, GroupResult)
 _END_PREFIX = "hapax-celery-v1"
-VALUE_PREFIX = b"hapax-celery-json-v1 "  # without it, an older process would replay the type tags as the value
+VALUE_PREFIX = b"hapax-celery-json-v1 "  # begins a value that has Celery's type tags
 
 
 class End(NamedTuple):

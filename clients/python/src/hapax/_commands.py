@@ -220,8 +220,7 @@ class Commands:
     ) -> bool:
         """Say that the message is done. Return False if the token has lost the claim, or another result counts.
 
-        `retention` replaces that of the claim, and can be up to 400 days. A server before v0.7 refuses more than
-        30 days, and the claim stays open. The work has run by then, so accept it again with less.
+        `retention` replaces that of the claim, and can be up to 400 days.
         """
         retain = () if retention is None else (b"RETAIN", ms(retention))
         data = result.encode() if isinstance(result, str) else result

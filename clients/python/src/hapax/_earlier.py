@@ -1,66 +1,20 @@
 """Finds the records of v0.3, whose ids and fingerprints differ: docs/internals/format/operation.md."""
 
-import contextlib
 from collections.abc import Iterator
-from dataclasses import replace
 
 from ._call import Call, Parameter
 from ._commands import Commands
 from ._digest import run_fingerprint
-from ._errors import InProgress, KeyReused, NotRecorded, OutcomeUnknown, OwnershipLost, StoreUnavailable
-from ._machine import Kind, Reply
 from ._options import Mode
 from ._record import read_record
-from ._runner import Attempt
-from ._store import CallFailed, Record, Spec
 
 _MARK_LABEL = "upgrade mark: "
-MARK = b"hapax-httpidem-moved-v1"
-_MARK_ROUNDS = 3  # another request begins the mark, this one finishes it, and sees it finished
 
 
-async def has_older_record(client: Commands, mode: Mode, key: str, mark: Spec | None) -> bool:
-    """Whether an earlier release has a record at `key`. If not, leave a mark there, so that it never makes one."""
-    for rounds_left in range(_MARK_ROUNDS, -1, -1):
-        record = await read_record(client, mode, key, whole=False)
-        if record and not record.label.startswith(_MARK_LABEL):
-            return True
-        # A mark without its result can still be released, and an older instance would then run the operation.
-        if not mark or (record and record.ended):
-            return False
-        if rounds_left and await (_finish_mark if record else _write_mark)(client, mark):
-            return False
-    raise StoreUnavailable(f"the upgrade mark at {key!r} could not be written")
-
-
-def mark_label(id: str) -> str:
-    return f"{_MARK_LABEL}the operation is {id}"
-
-
-async def _finish_mark(client: Commands, mark: Spec) -> bool:
-    """Finish the mark of another request, which may have died. Return False if only another read can tell."""
-    record = await read_record(client, mark.options.mode, mark.key)
-    if not record or record.ended or not record.label.startswith(_MARK_LABEL):
-        return False
-    mark = replace(mark, fingerprint=record.fingerprint or mark.fingerprint)
-    if record.state == "released":
-        return await _write_mark(client, mark)
-    with contextlib.suppress(CallFailed):
-        runner = client._runner
-        await runner.store.complete(mark, Record(Reply(Kind.RUNNING), record.token), MARK, runner.timeout_ms)
-    return False
-
-
-async def _write_mark(client: Commands, mark: Spec) -> bool:
-    try:
-        if isinstance(attempt := await client._runner.begin(mark), Attempt):
-            await attempt.store(MARK)
-            return True
-    except (InProgress, KeyReused, OutcomeUnknown, OwnershipLost):
-        pass
-    except NotRecorded as error:
-        raise StoreUnavailable(f"the upgrade mark at {mark.key!r} is not stored yet") from error
-    return False
+async def has_older_record(client: Commands, mode: Mode, key: str) -> bool:
+    """Whether an operation has its record at this older key. An upgrade mark of v0.14, finished or not, is none."""
+    record = await read_record(client, mode, key, whole=False)
+    return record is not None and not record.label.startswith(_MARK_LABEL)
 
 
 def decorator_fingerprint(function: object, content: object) -> str:

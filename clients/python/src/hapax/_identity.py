@@ -2,7 +2,7 @@
 
 It compares the constants that the constructor takes from its arguments, and that no method assigns. It reads bytecode,
 so it misses cases, such as `self.owner = owner or "house"` since Python 3.12. Only the key keeps objects apart.
-The guess stays because programs and records of v0.5 rely on it, and it gets no further case.
+The guess stays because existing programs and their records rely on it, and it gets no further case.
 """
 
 import builtins

@@ -1,7 +1,7 @@
 """Guesses whether a replay has the value of another object that is in use, until the question of _sharing is answered.
 
 A process remembers which object has run a key, and compares their whole states. Like _identity, that is a guess which
-stays for the programs of earlier releases, and gets no further case.
+stays because existing programs rely on it, and gets no further case.
 """
 
 import contextlib

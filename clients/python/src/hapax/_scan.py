@@ -24,23 +24,20 @@ def scan(connection: Connection, *options: object) -> Iterator[bytes]:
             cursor, failure = _FIRST_CURSOR | slot << _SLOT_SHIFT, error
             continue
         yield from keys
-        # Up to v0.4, a server has no groups, and answers so. To ask for its version would need a further permission.
-        if not following and not keys and cursor == _FIRST_CURSOR:
-            cursor = 0
-        elif not (cursor := following):
+        if not (cursor := following):
             break
     if failure:
         raise failure
 
 
 def _slot(cursor: int) -> int:
-    return (cursor >> _SLOT_SHIFT) % SLOTS if cursor >= _FIRST_CURSOR else 0
+    return (cursor >> _SLOT_SHIFT) % SLOTS
 
 
 async def _page(connection: Connection, cursor: int, options: tuple[object, ...]) -> tuple[int, list[bytes]]:
     slot = _slot(cursor)
     following, keys = await connection.send("DEDUP", "SCAN", cursor, *options, slot=slot)
-    if not cursor or int(following) != cursor:
+    if int(following) != cursor:
         return int(following), keys
     if not connection.is_cluster:
         raise StoreUnavailable(f"cannot search all keys, because {NEEDS_CLUSTER}")

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import math
 import socket
 import time
 from typing import Any
@@ -11,19 +10,15 @@ from redis.exceptions import NoPermissionError, RedisError
 
 from . import _clock
 from ._connection import Connection, Unanswered, fields, has_code
-from ._log import log, warn_once
+from ._log import log
 from ._machine import Kind, Reply
 from ._store import CallFailed, Record, Resolution, Spec
 from ._stored import Reason, encode_done
 
 _MAX_LABEL_BYTES = 512
 _MAX_OWNER_LABEL_BYTES = 95
-_OPTION_RETRY_MS = 60_000  # then an older server may have been upgraded
 _ENDLESS_GRACE_MS = 604_800_000  # the server's maximum
-_NO_GRACE = (
-    "The server is too old for DEDUP CLAIM with GRACE. After a network outage that outlasts a lease, an operation "
-    "can run twice. Upgrade the server"
-)
+_TOO_OLD = "the Hapax server, or a node of its cluster, is too old for this library: upgrade it"
 _TOO_LARGE = encode_done(Reason.TOO_LARGE)
 _OTHER_MODE = (
     "it has a record of another mode, or of another program. Strict mode cannot read the records of hold and lease "
@@ -55,10 +50,6 @@ class ServerStore:
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
-        # A server of v0.3 refuses RETAIN at the end of a claim. Until it accepts one, claims get the short
-        # retention. Otherwise every finished operation would stay for 30 days.
-        self._retain_refused_at: float | None = None
-        self._no_grace_until_ms = -math.inf
 
     async def claim(self, spec: Spec, attempt: str, resent: bool, limit_ms: float) -> Record:
         try:
@@ -72,31 +63,19 @@ class ServerStore:
 
     async def _claim(self, spec: Spec, attempt: str, limit_ms: float) -> Record:
         options = spec.options
-        retention_ms = options.claim_retention_ms if self._retain_refused_at is None else options.retention_ms
-        state, *rest = await self._send_with_grace(
-            _ENDLESS_GRACE_MS if spec.only_counts else options.claim_grace_ms,
+        grace_ms = _ENDLESS_GRACE_MS if spec.only_counts else options.claim_grace_ms
+        state, *rest = await self._send(
             limit_ms,
-            *(b"DEDUP", spec.key, b"CLAIM", options.lease_ms, b"RETAIN", retention_ms),
+            *(b"DEDUP", spec.key, b"CLAIM", options.lease_ms, b"RETAIN", options.claim_retention_ms),
             *[b"FINGERPRINT", spec.fingerprint] * bool(spec.fingerprint),
             *(b"ATTEMPT", attempt, b"LABEL", _cut(spec.label, _MAX_LABEL_BYTES)),
             *[b"HOLD"] * (options.mode == "hold"),
+            *[b"GRACE", grace_ms] * bool(grace_ms),
         )
         reply = Reply(_KIND_OF_CLAIM[state])
         if reply.kind is Kind.GRANTED:
             return Record(reply, token=rest[0], fence=rest[1])
         return Record(reply, result=rest[0] if reply.kind is Kind.DONE and rest else None)
-
-    async def _send_with_grace(self, grace_ms: float, limit_ms: float, *claim: Any) -> Any:
-        if not grace_ms or _clock.now_ms() < self._no_grace_until_ms:
-            return await self._send(limit_ms, *claim)
-        try:
-            return await self._send(limit_ms, *claim, b"GRACE", grace_ms)
-        except CallFailed as error:
-            if not _is_unknown_form(error):
-                raise
-        self._no_grace_until_ms = _clock.now_ms() + _OPTION_RETRY_MS
-        warn_once(_NO_GRACE)
-        return await self._send(limit_ms, *claim)
 
     async def _begin(self, spec: Spec, owner: bytes, resent: bool, limit_ms: float) -> Record:
         idem, claim = (b"IDEM", spec.key), (spec.fingerprint, owner)
@@ -198,7 +177,7 @@ class ServerStore:
             failure = error
             if error.kind is Kind.STALE:  # another retry was quicker, or the owner is back
                 raise
-            detail = f"the answer was not applied: {'the server is too old' if _is_unknown_form(error) else error}"
+            detail = f"the answer was not applied: {error}"
             keep_ms = options.claim_retention_ms
             log.warning("The reconciler has answered for %r, but %s", spec.key, detail)
         note = {
@@ -211,31 +190,13 @@ class ServerStore:
             raise failure
 
     async def _abandon(self, spec: Spec, limit_ms: float, forget: bool, *words: bytes) -> None:
-        if forget:
-            retain = b"RETAIN", spec.options.retention_ms  # each server that knows FORGET knows this too
-            try:
-                await self._send(limit_ms, b"DEDUP", spec.key, b"ABANDON", *words, *retain, b"FORGET")
-                return
-            except CallFailed as error:
-                if not _is_unknown_form(error):
-                    raise
-        await self._end(spec, limit_ms, b"ABANDON", *words)
+        await self._end(spec, limit_ms, b"ABANDON", *words, *[b"FORGET"] * forget)
 
     async def _end(self, spec: Spec, limit_ms: float, *action: bytes) -> None:
         """Send ACCEPT or ABANDON, with the final retention if the claim has a longer one."""
-        options, refused_at = spec.options, self._retain_refused_at
-        may_retain = refused_at is None or _clock.now_ms() - refused_at > _OPTION_RETRY_MS
-        if may_retain and options.claim_retention_ms > options.retention_ms:
-            try:
-                await self._send(limit_ms, b"DEDUP", spec.key, *action, b"RETAIN", options.retention_ms)
-            except CallFailed as error:
-                if not _is_unknown_form(error):
-                    raise
-                self._retain_refused_at = _clock.now_ms()
-            else:
-                self._retain_refused_at = None
-                return
-        await self._send(limit_ms, b"DEDUP", spec.key, *action)
+        options = spec.options
+        retain = (b"RETAIN", options.retention_ms) if options.claim_retention_ms > options.retention_ms else ()
+        await self._send(limit_ms, b"DEDUP", spec.key, *action, *retain)
 
     async def _send(self, limit_ms: float, *command: Any) -> Any:
         try:
@@ -246,6 +207,8 @@ class ServerStore:
         except RedisError as error:
             if has_code(error, "STALE", "SETTLED"):
                 raise CallFailed(Kind.STALE, error) from error
+            if str(error).startswith(("syntax error", "wrong number of arguments")):
+                raise CallFailed(Kind.REFUSED, f"{_TOO_OLD} ({error})") from error
             kind = Kind.BROKEN if has_code(error, "BADRECORD", "WRONGTYPE") else Kind.REFUSED
             raise CallFailed(kind, error) from error
 
@@ -253,10 +216,6 @@ class ServerStore:
 def _is_over_limit(error: CallFailed) -> bool:
     """Whether a result, or its whole record, is longer than the server's proto-max-bulk-len."""
     return "exceeds maximum allowed size" in str(error) or "invalid bulk length" in str(error)
-
-
-def _is_unknown_form(error: CallFailed) -> bool:
-    return "wrong number of arguments" in str(error) or "syntax error" in str(error)
 
 
 def _owner(spec: Spec, attempt: str) -> bytes:
