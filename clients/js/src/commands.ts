@@ -189,10 +189,7 @@ export class Commands {
     return this.#retry(key, (to, copies) => sendClaim(to, copies, key, leaseMs, attempt, options) as Promise<Claim>);
   }
 
-  /**
-   * Returns false if the claim was lost. `retainMs` replaces that of the claim, and can be up to 400 days.
-   * A server before v0.7 refuses more than 30 days, and the claim stays open. Then accept it again with less.
-   */
+  /** Returns false if the claim was lost. `retainMs` replaces that of the claim, and can be up to 400 days. */
   async dedupAccept(key: Bytes, token: string, result?: Bytes, options: { retainMs?: number } = {}): Promise<boolean> {
     checkNames(options, ['retainMs']);
     const args: Argument[] = result === undefined ? [] : ['RESULT', result];

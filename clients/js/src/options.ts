@@ -14,8 +14,8 @@ export function warnOnce(message: string): void {
 
 /**
  * Refuses an unknown option that resembles a real one, because an ignored `fingerPrint` would answer one call with the
- * value of another. Any other gets a warning, because programs written for v0.3 pass objects that also
- * serve other purposes. Newer functions have no such callers, and are `strict`.
+ * value of another. Any other gets a warning, because programs pass objects that also serve other purposes.
+ * With `strict`, it is refused too.
  */
 export function checkNames<T extends object>(given: T, names: readonly (keyof T & string)[], strict = false): void {
   if (typeof given !== 'object' || given === null) {
@@ -23,7 +23,7 @@ export function checkNames<T extends object>(given: T, names: readonly (keyof T 
   }
   for (const name in given) {
     if (names.includes(name)) continue;
-    // Leave out graceMs. Older programs may pass a name such as traceMs, and a typo here only keeps the safe default.
+    // Leave out graceMs. A program may pass a name such as traceMs, and a typo here only keeps the safe default.
     const meant = names.find((real) => real !== 'graceMs' && resembles(name, real));
     if (meant) throw new TypeError(`There is no option ${name}. Did you mean ${meant}?`);
     if (given[name] === undefined) continue;

@@ -32,7 +32,7 @@ export const didNotHappen = (): Verdict<never> => new Verdict(false);
 /**
  * Looks into your ledger, or asks your payment provider, when a retry meets an unknown outcome. It needs hold mode.
  * Anything but a verdict means that it does not know: `undefined`, an error, or no answer within 30 seconds.
- * Meanwhile other retries in the process are in progress. A server of v0.3 applies no verdict.
+ * Meanwhile other retries in the process are in progress.
  *
  * @example
  * reconcile: async ({ id }) => {

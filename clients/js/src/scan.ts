@@ -7,7 +7,7 @@ const firstCursor = 1n << 62n;
 
 const cursorAt = (slot: number): bigint => firstCursor | (BigInt(slot) << 32n);
 
-const slotAt = (cursor: bigint): number => (cursor < firstCursor ? 0 : Number(cursor >> 32n) % slotCount);
+const slotAt = (cursor: bigint): number => Number(cursor >> 32n) % slotCount;
 
 /**
  * Yields each key that begins with `prefix` at least once. If a group does not answer, it searches the others, and then
@@ -22,9 +22,8 @@ export async function* scan(
   const pattern = Buffer.from(`${prefix.toString('latin1').replace(/[\\*?[\]]/g, '\\$&')}*`, 'latin1');
   // With a hash tag in the prefix, one slot has all keys.
   const only = keyInSlot(prefix, slotOf(prefix) ^ 1) ? undefined : slotOf(prefix);
-  const start = cursorAt(only ?? 0);
   let failure: Error | undefined;
-  for (let cursor = start; slotAt(cursor) <= (only ?? slotCount);) {
+  for (let cursor = cursorAt(only ?? 0); slotAt(cursor) <= (only ?? slotCount);) {
     const route = (to.isCluster && keyInSlot(prefix, slotAt(cursor))) || prefix;
     const ask = () => page(to, route, cursor, [...options, 'MATCH', pattern, 'COUNT', 1000]);
     let next, keys;
@@ -37,9 +36,7 @@ export async function* scan(
       continue;
     }
     yield* keys;
-    // Up to v0.4, a server has no groups, and answers so. To ask for its version would need a further permission.
-    const mayBeOld = cursor === start && keys.length === 0;
-    if (next === 0n && !mayBeOld) break;
+    if (next === 0n) break;
     cursor = next;
   }
   if (failure) throw failure;
@@ -48,7 +45,7 @@ export async function* scan(
 async function page(to: Connection, route: Buffer, cursor: bigint, options: Argument[]): Promise<[bigint, Buffer[]]> {
   const [text, keys] = (await to.sendTo(route, ['DEDUP', 'SCAN', String(cursor), ...options])) as [Buffer, Buffer[]];
   const next = BigInt(String(text));
-  if (next === 0n || next !== cursor) return [next, keys];
+  if (next !== cursor) return [next, keys];
   if (!to.isCluster) throw new ServerError(`MOVED ${slotAt(cursor)}. ${needsCluster}`);
   // The client renews its map after a MOVED, which only a command with a key gets.
   await to.sendTo(route, ['DEDUP', route, 'INFO']).catch((error: unknown) => {

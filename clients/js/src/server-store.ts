@@ -4,7 +4,6 @@ import { cut, ownerOf, sendAsOwner, sendBegin, sendClaim, sendRawInfo } from './
 import { type Argument, type Connection, isTransient } from './connection.js';
 import type { Copies } from './copies.js';
 import { hasCode, ServerError, StoreUnavailableError } from './errors.js';
-import { warnOnce } from './options.js';
 import { scan } from './scan.js';
 import { claimRetentionMs, type OperationOptions } from './settings.js';
 import type { Answer, Call, Finding, Notes, Store } from './store.js';
@@ -13,9 +12,6 @@ import { decodeReply, encodeDone, Reason } from './stored.js';
 /** Returns the key of a note about an operation. No text has the byte FF, so no operation can have such a key. */
 const noteKey = (key: string, name: string): Buffer =>
   Buffer.concat([Buffer.from(key), Buffer.from(`\xff${name}`, 'latin1')]);
-
-/** After this time, an older server may have been upgraded. */
-const optionRetryMs = 60_000;
 
 /** By the state in a reply to INFO. */
 const kinds: Record<string, Answer['kind'] | undefined> = {
@@ -31,19 +27,18 @@ const okIf = (applied: boolean): Answer => ({ kind: applied ? 'ok' : 'stale' });
 
 const says = (error: unknown, pattern: RegExp): boolean => error instanceof ServerError && pattern.test(error.message);
 
-/** How an older server refuses RETAIN, RECONCILED, FORGET and GRACE. */
-const isUnknownOption = (error: unknown): boolean => says(error, /^ERR (syntax error|wrong number of arguments)/);
+/** Every command here is well formed, so only a server that lacks one of its options calls it malformed. */
+function explained(error: unknown): unknown {
+  if (!says(error, /^ERR (syntax error|wrong number of arguments)/)) return error;
+  return new ServerError(
+    `${(error as Error).message}. The Hapax server, or a node of its cluster, is too old for this library: upgrade it`,
+  );
+}
 
 /** Sends the calls of docs/internals/protocol.md to a server: IDEM in strict mode, and DEDUP otherwise. */
 export class ServerStore implements Store, Notes {
   readonly #to: Connection;
   readonly #clock: Clock;
-  /**
-   * When the server last refused RETAIN at the end of a claim. Until it accepts one, claims get the short retention,
-   * or every finished operation would stay for 30 days.
-   */
-  #retainRefusedAt?: number;
-  #noGraceUntil = -Infinity;
 
   constructor(connection: Connection, clock: Clock) {
     this.#clock = clock;
@@ -55,7 +50,7 @@ export class ServerStore implements Store, Notes {
   }
 
   claim(options: OperationOptions, call: Call): Promise<Answer> {
-    const { key, mode, fingerprint, label, retentionMs } = options;
+    const { key, mode, fingerprint, label, leaseMs, graceMs, retentionMs } = options;
     return this.#send(key, call, async (copies) => {
       if (mode === 'strict') {
         const begun = await sendBegin(this.#to, copies, key, fingerprint, ownerOf(call.attemptId, label), retentionMs);
@@ -63,29 +58,13 @@ export class ServerStore implements Store, Notes {
         if (begun.state === 'completed') return { kind: 'done', result: begun.result };
         return { kind: begun.state === 'pending' ? 'running' : begun.state };
       }
-      const claim = await this.#claimWithGrace(options, call, copies);
+      const retainMs = claimRetentionMs(options);
+      const words = { retainMs, fingerprint: fingerprint || undefined, label, hold: mode === 'hold' };
+      const claim = await sendClaim(this.#to, copies, key, leaseMs, call.attemptId, words, Math.min(leaseMs, graceMs));
       if (claim.state === 'claimed') return { kind: 'granted', token: claim.token, fence: claim.fence };
       if (claim.state === 'duplicate') return { kind: 'done', result: claim.result };
       return { kind: claim.state === 'inflight' ? 'running' : claim.state };
     });
-  }
-
-  async #claimWithGrace(options: OperationOptions, { attemptId }: Call, copies: Copies): ReturnType<typeof sendClaim> {
-    const { key, mode, fingerprint, label, leaseMs, retentionMs } = options;
-    const retainMs = this.#retainRefusedAt === undefined ? claimRetentionMs(options) : retentionMs;
-    const words = { retainMs, fingerprint: fingerprint || undefined, label, hold: mode === 'hold' };
-    if (options.graceMs > 0 && performance.now() >= this.#noGraceUntil) {
-      try {
-        return await sendClaim(this.#to, copies, key, leaseMs, attemptId, words, Math.min(leaseMs, options.graceMs));
-      } catch (error) {
-        if (!isUnknownOption(error)) throw error;
-        this.#noGraceUntil = performance.now() + optionRetryMs;
-        warnOnce(
-          'The server is too old for DEDUP CLAIM with GRACE. After a network outage that outlasts a lease, an operation can run twice. Upgrade the server',
-        );
-      }
-    }
-    return sendClaim(this.#to, copies, key, leaseMs, attemptId, words);
   }
 
   look(options: OperationOptions, call: Call): Promise<Answer> {
@@ -116,7 +95,6 @@ export class ServerStore implements Store, Notes {
       label: text('label'),
       fence: number('fence'),
       startedMs: number('claimed_at'),
-      leaseLeftMs: number('lease_ms'),
       ttlMs: number('ttl_ms'),
       unknownForMs: Math.max(number('retain_ms') - number('ttl_ms'), 0),
     };
@@ -200,14 +178,11 @@ export class ServerStore implements Store, Notes {
       : okIf(true);
     if (answer.kind === 'stale') return answer; // another retry was quicker, or the owner is back
     if (isSure && answer.kind === 'ok') options.reconciler?.resolved?.(options, fence);
-    const detail = isUnknownOption(answer.error)
-      ? 'the server is too old to apply this answer'
-      : (finding.detail ?? '');
     const note = JSON.stringify({
       at_ms: Date.now(),
       fence,
       said: isSure ? finding.kind : 'unsure',
-      detail: cut(detail, 512),
+      detail: cut(finding.detail ?? '', 512),
     });
     const keepMs = isSure ? options.retentionMs : claimRetentionMs(options);
     const leftMs = Math.max(startedAt + call.limitMs - performance.now(), 1);
@@ -241,33 +216,14 @@ export class ServerStore implements Store, Notes {
     return this.#to.retry(() => this.#to.send(command, key, ...args), limitMs, this.#to.prefixed(key));
   }
 
-  async #abandon(options: OperationOptions, forgets: boolean, ...args: Argument[]): ReturnType<typeof sendAsOwner> {
-    if (forgets) {
-      // Not through #end, which would take the refusal of FORGET for one of RETAIN.
-      const retain = claimRetentionMs(options) > options.retentionMs ? ['RETAIN', options.retentionMs] : [];
-      try {
-        return await sendAsOwner(this.#to, options.key, 'ABANDON', ...args, ...retain, 'FORGET');
-      } catch (error) {
-        if (!isUnknownOption(error)) throw error;
-      }
-    }
-    return this.#end(options, 'ABANDON', ...args);
+  #abandon(options: OperationOptions, forgets: boolean, ...args: Argument[]): ReturnType<typeof sendAsOwner> {
+    return this.#end(options, 'ABANDON', ...args, ...(forgets ? ['FORGET'] : []));
   }
 
   /** Sends ACCEPT or ABANDON, with the final retention if the claim has a longer one. */
-  async #end(options: OperationOptions, action: string, ...args: Argument[]): ReturnType<typeof sendAsOwner> {
-    const mayRetain = this.#retainRefusedAt === undefined || performance.now() - this.#retainRefusedAt > optionRetryMs;
-    if (mayRetain && claimRetentionMs(options) > options.retentionMs) {
-      try {
-        const reply = await sendAsOwner(this.#to, options.key, action, ...args, 'RETAIN', options.retentionMs);
-        this.#retainRefusedAt = undefined;
-        return reply;
-      } catch (error) {
-        if (!isUnknownOption(error)) throw error;
-        this.#retainRefusedAt = performance.now();
-      }
-    }
-    return sendAsOwner(this.#to, options.key, action, ...args);
+  #end(options: OperationOptions, action: string, ...args: Argument[]): ReturnType<typeof sendAsOwner> {
+    const retain = claimRetentionMs(options) > options.retentionMs ? ['RETAIN', options.retentionMs] : [];
+    return sendAsOwner(this.#to, options.key, action, ...args, ...retain);
   }
 
   /** Sends a call, and turns its errors into answers. Within the time limit, it reconnects and follows the leader. */
@@ -288,7 +244,8 @@ export class ServerStore implements Store, Notes {
         !(error instanceof ServerError || isTransient(error))
       )
         answer = { kind: 'broken', error };
-      else answer = { kind: error instanceof StoreUnavailableError && tries > 0 ? 'no-reply' : 'refused', error };
+      else if (error instanceof StoreUnavailableError && tries > 0) answer = { kind: 'no-reply', error };
+      else answer = { kind: 'refused', error: explained(error) };
     }
     if (tries > 1) answer.retried = true;
     return answer;

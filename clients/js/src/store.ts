@@ -44,7 +44,6 @@ export interface Answer extends Reply {
   label?: string;
   fingerprint?: string;
   startedMs?: number;
-  leaseLeftMs?: number;
   ttlMs?: number;
 }
 

@@ -3,7 +3,6 @@ import { types } from 'node:util';
 import type { Operation } from './attempt.js';
 import { Client, type ClientOptions } from './client.js';
 import { testOperation } from './current.js';
-import { markResult } from './earlier.js';
 import { OwnershipLostError, StoreUnavailableError } from './errors.js';
 import type { Bytes, RedisLike } from './library.js';
 import { checkFunction, checkNames } from './options.js';
@@ -90,9 +89,9 @@ export class MemoryStore implements RedisLike {
   }
 }
 
-/** Reports whether this command ends an attempt's work. An upgrade mark and a reconciler's verdict do not. */
+/** Reports whether this command ends an attempt's work. A reconciler's verdict does not. */
 const storesResult = ([, , action = '', ...args]: string[]): boolean =>
-  ['ACCEPT', 'COMPLETE'].includes(action) && !args.includes(markResult.toString()) && !args.includes('RECONCILED');
+  ['ACCEPT', 'COMPLETE'].includes(action) && !args.includes('RECONCILED');
 
 const withBuffers = (reply: Response): unknown =>
   Array.isArray(reply) ? reply.map(withBuffers) : typeof reply === 'string' ? Buffer.from(reply, 'latin1') : reply;

@@ -1,7 +1,7 @@
 // The grace period that the owner of an ended lease gets, with a real server. The machine has its scenarios.
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { Client, happened, InProgressError, ServerError } from '@hapaxkv/client';
+import { Client, happened, InProgressError } from '@hapaxkv/client';
 import { idempotent } from '@hapaxkv/client/bullmq';
 import { Queue, Worker } from 'bullmq';
 import { askInTurn, Sweeper } from '../dist/jobs/sweeper.js';
@@ -134,24 +134,14 @@ test('a shutdown ends the wait', async (t) => {
   assert.equal(await drained, true);
 });
 
-test('an older server gets claims without GRACE, and is tried again after a minute', async (t) => {
-  const [client, withGrace] = [connect(t), []];
+test('nothing runs with a server that is too old', async (t) => {
+  const client = connect(t);
   const send = client.connection.sendRevocable.bind(client.connection);
-  let now = 0;
-  t.mock.method(performance, 'now', () => now);
-  const { mock } = t.mock.method(process, 'emitWarning', () => {});
-  client.connection.sendRevocable = async (...words) => {
-    if (words.includes('CLAIM')) withGrace.push(words.includes('GRACE'));
-    if (words.includes('GRACE')) throw new ServerError('ERR syntax error');
-    return send(...words);
-  };
-  for (const pauseMs of [0, 0, 60_000]) {
-    now += pauseMs;
-    assert.equal((await client.run(newKey(), () => 7)).value, 7);
-  }
-  assert.deepEqual(withGrace, [true, false, false, true, false]);
-  assert.equal(mock.callCount(), 1);
-  assert.match(mock.calls[0].arguments[0], /too old for DEDUP CLAIM with GRACE/);
+  client.connection.sendRevocable = (...words) => send(...words.map((word) => (word === 'GRACE' ? 'NEWER' : word)));
+  await assert.rejects(client.run(newKey(), never), {
+    name: 'ServerError',
+    message: /too old for this library: upgrade it/,
+  });
 });
 
 for (const [words, state] of [

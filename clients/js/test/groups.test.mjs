@@ -65,10 +65,7 @@ describe('two groups', { concurrency: true }, () => {
     const [clients, searchers] = [await connect(t, first), await connect(t, first)];
     const unknown = [...Array.from({ length: 40 }, (_, n) => `stuck${n}`), `stuck${high}`];
     await leaveUnknown(clients[0], unknown);
-    const old = t.mock.method(clients[0].connection, 'sendTo');
-    old.mock.mockImplementationOnce(async () => ['0', []]); // as v0.4 answers a cluster cursor
     assert.deepEqual(await search(clients[0], 'stuck'), new Set(unknown));
-    old.mock.restore();
 
     const [moved, runs] = [gate(), []];
     let [next, hasMoved] = [0, false];

@@ -374,7 +374,6 @@ describe('Express', { concurrency: true }, () => {
       { optional: () => false },
       { methods: [] },
       { storeStatus: [200] },
-      { noUpgradeMarks: 'no' },
       { reconcile: 'url' },
       { reconcile() {}, mode: 'lease' },
     ])

@@ -213,15 +213,6 @@ describe('BullMQ', { concurrency: true }, () => {
     await eventually(async () => (await days()) === 1);
   });
 
-  test('a worker of an earlier release does not run a job with a jobId again', async (t) => {
-    const { queue, ended } = work(t, newKey(), () => 'paid');
-    const job = await queue.add('pay', {}, { jobId: 'order-7' });
-    await ended(job);
-    await assert.rejects(connect(t).run(`bull:${queue.name}:order-7:${job.timestamp}`, assert.fail), {
-      name: 'NotReplayableError',
-    });
-  });
-
   test('if the store cannot say whether a jobId was reused, the job is delayed without advice', async (t) => {
     const client = connect(t);
     const moveToDelayed = t.mock.fn();

@@ -52,6 +52,19 @@ export async function fieldOf(db, key, name) {
   return info[info.indexOf(name) + 1];
 }
 
+/** Writes an upgrade mark as v0.14 did. It stays `open` or `released` if its writer has died. */
+export async function leaveUpgradeMark(client, key, mode = 'hold', state = 'done') {
+  const [fingerprint, label, result] = ['other', 'upgrade mark: the operation is x', 'hapax-httpidem-moved-v1'];
+  if (mode === 'strict') {
+    const { owner } = await client.idemBegin(key, fingerprint, hourMs, label);
+    if (state === 'done') await client.idemComplete(key, fingerprint, owner, result);
+    return;
+  }
+  const { token } = await client.dedupClaim(key, hourMs, { fingerprint, label, hold: mode === 'hold' });
+  if (state === 'done') await client.dedupAccept(key, token, result);
+  if (state === 'released') await client.dedupAbandon(key, token);
+}
+
 /** Ends the lease of a record, as if its owner had died. */
 export async function endLease(db, key) {
   await db.call('DEDUP', key, 'RENEW', await fieldOf(db, key, 'token'), 1);

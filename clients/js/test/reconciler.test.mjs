@@ -169,19 +169,3 @@ test('an unknown outcome is kept for 30 days, unless unknownRetentionMs is set',
     );
   }
 });
-
-test('with a server that refuses RETAIN at the end, claims get the short retention', async (t) => {
-  const client = connect(t);
-  const send = client.connection.send.bind(client.connection);
-  // An unknown option makes this server answer as one of v0.3 does.
-  client.connection.send = (...args) =>
-    args[2] === 'ACCEPT' && args.includes('RETAIN') ? send(...args, 'NEWER') : send(...args);
-  for (const days of [30, 1]) {
-    const key = newKey();
-    await client.run(key, () => 'paid');
-    assert.deepEqual(
-      [(await client.run(key, never)).value, (await client.dedupInfo(`hapax:${key}`)).retain_ms],
-      ['paid', days * dayMs],
-    );
-  }
-});

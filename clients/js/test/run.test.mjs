@@ -196,20 +196,14 @@ describe('run', { concurrency: true }, () => {
     });
   }
 
-  test('after nothing was done, another fingerprint runs, unless the server is too old', async (t) => {
+  test('after nothing was done, another fingerprint runs', async (t) => {
     for (const mode of ['hold', 'lease']) {
-      const older = connect(t, { mode });
-      const send = older.connection.send.bind(older.connection);
-      older.connection.send = (...args) => send(...args.map((word) => (word === 'FORGET' ? 'NEWER' : word)));
-      for (const client of [connect(t, { mode }), new MemoryStore().client({ mode }), older]) {
+      for (const client of [connect(t, { mode }), new MemoryStore().client({ mode })]) {
         const [declined, failed] = [newKey(), newKey()];
         await assert.rejects(client.run(declined, fail, { fingerprint: 'visa', nothingDoneOn: [Error] }), /declined/);
         await assert.rejects(client.run(failed, fail, { fingerprint: 'visa' }), /declined/);
         await assert.rejects(client.run(failed, never, { fingerprint: 'amex' }), hapax.KeyReusedError);
-        if (client === older)
-          await assert.rejects(client.run(declined, never, { fingerprint: 'amex' }), hapax.KeyReusedError);
-        const fingerprint = client === older ? 'visa' : 'amex';
-        assert.equal((await client.run(declined, () => 'paid', { fingerprint })).value, 'paid');
+        assert.equal((await client.run(declined, () => 'paid', { fingerprint: 'amex' })).value, 'paid');
       }
     }
   });

@@ -11,7 +11,6 @@ import {
   OwnershipLostError,
   StoreUnavailableError,
 } from '@hapaxkv/client';
-import { idempotency } from '@hapaxkv/client/fetch';
 import { MemoryStore, withOperation } from '@hapaxkv/client/testing';
 import { hasBrokenFakeTimers } from './kit.mjs';
 
@@ -88,17 +87,6 @@ withFakeTimers('after an unknown outcome, the mode decides', async (store) => {
   await assert.rejects(retry(), OutcomeUnknownError);
   store.advance(60_000);
   assert.deepEqual(await retry(), { value: 3, replayed: true });
-});
-
-test('an upgrade mark does not use up an unknown outcome', async () => {
-  const store = new MemoryStore();
-  const handler = idempotency(store.client(), { scope: 'shared', profile: 'acp', onError() {} })(
-    () => new Response('paid'),
-  );
-  const pay = async () =>
-    (await handler(new Request('http://shop/pay', { method: 'POST', headers: { 'idempotency-key': 'k' } }))).json();
-  store.makeNextOutcomeUnknown();
-  assert.deepEqual([(await pay()).code, (await pay()).code], ['not_recorded', 'outcome_unknown']);
 });
 
 test('withOperation gives each call its own operation, which shows what the code has said', async () => {

@@ -25,12 +25,10 @@ const lowered = (headers = {}) =>
 
 /** Returns what the middleware asks the store for a request, and its reply if the store says `answer`. */
 async function ask(v, options, answer = { state: 'running' }) {
-  let terms, mark;
-  const begin = async (asked) =>
-    asked.label.startsWith('upgrade mark')
-      ? ((mark = asked), { state: 'owned', complete() {} })
-      : ((terms = asked), answer);
-  const client = { settings: defaults, runner: { guarded() {}, look: async () => undefined, begin } };
+  let terms, older;
+  const begin = async (asked) => ((terms = asked), answer);
+  const look = async (asked) => ((older = asked), { kind: 'done', label: v.markLabel });
+  const client = { settings: defaults, runner: { guarded() {}, look, begin } };
   const guard = new Guard(client, {
     scope: v.caller ? () => v.caller : 'shared',
     route: () => v.route ?? '',
@@ -48,7 +46,7 @@ async function ask(v, options, answer = { state: 'running' }) {
     header: (name) => headers.get(name) ?? [],
   };
   const reply = await guard.begin({ ...incoming, body: () => Buffer.from(v.body ?? '') }, new Map());
-  return { ...terms, mark, reply };
+  return { ...terms, older, reply };
 }
 
 each('keys', (v) =>
@@ -70,8 +68,8 @@ each('textKeys', (v) => {
 });
 
 each('profileIDs', async (v) => {
-  const { id, mark } = await ask({ ...v, sentKey: onWire(v.key) }, { profile: v.profile });
-  assert.deepEqual([id, mark.id, mark.label], [v.id, v.olderID, v.markLabel]);
+  const { id, older } = await ask({ ...v, sentKey: onWire(v.key) }, { profile: v.profile });
+  assert.deepEqual([id, older.id], [v.id, v.olderID]);
 });
 
 each('redirectIDs', (v) => assert.equal(idAfterRedirect(v.id), v.next));

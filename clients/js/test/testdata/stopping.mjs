@@ -60,7 +60,7 @@ async function work(processor, options) {
 }
 
 // A mark would be the first result, in a sandbox of an older BullMQ.
-const processor = idempotent(client, pay, { retryDelayMs: 3_600_000, noUpgradeMarks: true });
+const processor = idempotent(client, pay, { retryDelayMs: 3_600_000 });
 export default processor;
 
 /** Each returns what the program does at SIGTERM before it exits, or nothing if it has no listener. */

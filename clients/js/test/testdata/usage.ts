@@ -138,7 +138,7 @@ Idempotent({ scope: (req: { user: { id: OrderId } }) => req.user.id });
 // @ts-expect-error the request has no such property
 Idempotent<{ user: string }>({ scope: (req) => req.account });
 
-// A program for v0.3 may override run.
+// A program may override run.
 export class LoggingClient extends Client {
   override run<T>(key: string, fn: (op: Operation) => T, options?: RunOptions): Promise<Result<Awaited<T>>> {
     return super.run(key, fn, options);
