@@ -99,8 +99,7 @@ impl<'a> AcceptOptions<'a> {
         self
     }
 
-    /// How long the record is kept from now, if not as long as the claim has said.
-    /// At most 400 days, or 30 on a server before v0.7.
+    /// How long the record is kept from now, if not as long as the claim has said: up to 400 days.
     pub fn retain(mut self, retain: Duration) -> Self {
         self.retain = Some(retain);
         self

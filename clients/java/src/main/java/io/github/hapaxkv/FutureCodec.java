@@ -7,7 +7,7 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * Stores the result of a future as {@code {"value":…}}, and reads it as a completed future. v0.6
- * stored the future's own properties, and can read only a JSON object.
+ * stored the future's own properties, which it reads too.
  */
 final class FutureCodec<T> implements Codec<T> {
   private static final byte[] START = Wire.bytes("{\"value\":");
@@ -29,7 +29,7 @@ final class FutureCodec<T> implements Codec<T> {
     try {
       result = results.encode(Unfinished.await(future));
     } catch (IOException | RuntimeException e) {
-      result = Wire.bytes("null"); // v0.6 took any future, so this must not fail.
+      result = Wire.bytes("null"); // The work has run, so this must not fail.
     }
     return ByteBuffer.allocate(START.length + result.length + 1)
         .put(START)

@@ -16,20 +16,20 @@ import java.util.Objects;
 final class Records {
   private static final int MAX_LABEL_BYTES = 512;
   private static final int MAX_OWNER_BYTES = 128;
+  private static final String TOO_OLD =
+      ". The Hapax server, or a node of its cluster, is too old for this library: upgrade it";
 
   private final String key;
   private final String label;
   private final Fingerprint fingerprint;
   private final RunOptions<?> options;
-  private final Grace grace;
   private final boolean strict;
 
-  Records(String key, String label, Fingerprint fingerprint, RunOptions<?> options, Grace grace) {
+  Records(String key, String label, Fingerprint fingerprint, RunOptions<?> options) {
     this.key = key;
     this.label = Wire.cut(label, MAX_LABEL_BYTES);
     this.fingerprint = fingerprint;
     this.options = options;
-    this.grace = grace;
     strict = options.mode == Mode.STRICT;
   }
 
@@ -48,6 +48,8 @@ final class Records {
         reply = new Reply(Kind.STALE);
       } else if (e.hasCode("BADRECORD", "WRONGTYPE")) {
         reply = new Reply(Kind.BROKEN, e);
+      } else if (e.says("ERR syntax error", "ERR wrong number of arguments")) {
+        reply = new Reply(Kind.REFUSED, CommandException.errorReply(e.getMessage() + TOO_OLD));
       } else {
         reply = new Reply(e.mayHaveRun() ? Kind.NO_REPLY : Kind.REFUSED, e);
       }
@@ -66,10 +68,13 @@ final class Records {
     Command claim =
         dedup("CLAIM", options.leaseMs, "RETAIN", options.claimRetentionMs)
             .with("FINGERPRINT", fingerprint, "ATTEMPT", attemptId, "LABEL", label);
-    var words =
-        (List<?>)
-            grace.claim(
-                call, options.mode == Mode.HOLD ? claim.with("HOLD") : claim, options.graceMs);
+    if (options.mode == Mode.HOLD) {
+      claim = claim.with("HOLD");
+    }
+    if (options.graceMs > 0) {
+      claim = claim.with("GRACE", options.graceMs);
+    }
+    var words = (List<?>) call.send(claim);
     if (!Wire.text(words.get(0)).equals("claimed")) {
       return refusal(words);
     }
@@ -241,16 +246,7 @@ final class Records {
 
   /** Sends ACCEPT or ABANDON with the final retention. */
   private Reply end(Call call, Command command, Object... flags) throws CommandException {
-    try {
-      return applied(call.send(command.with("RETAIN", options.retentionMs).with(flags)));
-    } catch (CommandException e) {
-      // A server before v0.5 lacks some options. It is better to keep a record too long than to
-      // lose it.
-      if (e.says("syntax error", "wrong number of arguments")) {
-        return applied(call.send(command));
-      }
-      throw e;
-    }
+    return applied(call.send(command.with("RETAIN", options.retentionMs).with(flags)));
   }
 
   private static Reply applied(Object reply) {

@@ -10,6 +10,7 @@ import java.util.List;
  * How one kind of operation runs, and how its value is stored. It is immutable, so build it once.
  */
 public final class RunOptions<T> {
+  private static final Duration LONGEST_GRACE = Duration.ofSeconds(10);
   private static final String LONGER_RETENTION =
       ". For up to 400 days, use DEDUP ACCEPT with RETAIN: docs/how-it-works.md#default-times";
 
@@ -34,7 +35,7 @@ public final class RunOptions<T> {
     codec = builder.codec;
     mode = builder.mode;
     leaseMs = Time.checkedMs("lease", builder.lease, 30, 7);
-    graceMs = Math.min(Grace.checkedMs(builder.grace), leaseMs);
+    graceMs = Math.min(checkedGraceMs(builder.grace), leaseMs);
     int maxDays = mode == Mode.STRICT ? 7 : 30;
     retentionMs = Time.checkedMs("retention", builder.retention, 1, maxDays, LONGER_RETENTION);
     long unknownRetentionMs =
@@ -52,6 +53,19 @@ public final class RunOptions<T> {
     }
   }
 
+  /** Rounds up, because only zero may turn the grace period off. */
+  private static long checkedGraceMs(Duration grace) {
+    if (requireNonNull(grace, "grace").isNegative() || grace.compareTo(LONGEST_GRACE) > 0) {
+      throw new IllegalArgumentException(
+          "grace is "
+              + grace
+              + ", but must be from 0 to "
+              + LONGEST_GRACE.toSeconds()
+              + " seconds");
+    }
+    return grace.isZero() ? 0 : Math.max(grace.toMillis(), 1);
+  }
+
   public static <T> Builder<T> builder(Codec<T> codec) {
     return new Builder<>(codec);
   }
@@ -62,7 +76,7 @@ public final class RunOptions<T> {
     private final List<Class<? extends Exception>> nothingDoneOn = new ArrayList<>();
     private Mode mode = Mode.HOLD;
     private Duration lease = Duration.ofSeconds(30);
-    private Duration grace = Grace.LONGEST;
+    private Duration grace = LONGEST_GRACE;
     private Duration retention = Duration.ofDays(1);
     private Duration unknownRetention = Duration.ofDays(30);
     private Duration maxWait = Duration.ZERO;

@@ -15,7 +15,6 @@ final class Session {
   final String prefix;
   final long timeoutMs;
   final Log log = new Log();
-  final Grace grace = new Grace(log, Time::nowMs);
   final AtomicBoolean closing = new AtomicBoolean();
   final Background background = new Background();
   final AtomicLong backlogBytes = new AtomicLong();

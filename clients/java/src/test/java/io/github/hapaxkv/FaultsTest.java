@@ -183,26 +183,6 @@ class FaultsTest {
   }
 
   @Test
-  void aServerThatLacksAnOptionStillGetsTheValue() {
-    var memory = new MemoryStore();
-    Store older =
-        new Store() {
-          @Override
-          Object send(Command command, long deadlineMs) throws CommandException {
-            if (command.arguments().stream()
-                .map(Wire::text)
-                .toList()
-                .containsAll(List.of("ACCEPT", "RETAIN"))) {
-              throw CommandException.errorReply("ERR syntax error");
-            }
-            return memory.send(command, deadlineMs);
-          }
-        };
-    assertEquals(
-        key, clients.keep(Hapax.create(older)).run(key, NONE, DEFAULTS, Operation::id).value());
-  }
-
-  @Test
   void noWorkBeginsDuringAnOutageOrAfterClose() {
     var store = new MemoryStore();
     Hapax hapax = Hapax.create(store);

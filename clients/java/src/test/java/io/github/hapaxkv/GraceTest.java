@@ -16,7 +16,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -42,13 +41,7 @@ class GraceTest {
 
   /** Leaves a claim whose owner has been silent for its whole lease, and returns its token. */
   private String lapse(Mode mode) throws Exception {
-    var records =
-        new Records(
-            "hapax:" + key,
-            key,
-            NONE,
-            options(mode, Duration.ofMillis(30)),
-            new Grace(new Log(), Time::nowMs));
+    var records = new Records("hapax:" + key, key, NONE, options(mode, Duration.ofMillis(30)));
     String token = records.claim(new Call(server, 600_000, 600_000), Wire.newToken(), false).token;
     Kit.await(() -> Wire.number(Kit.info(server, key).get("lease_ms")) == 0);
     return token;
@@ -123,7 +116,7 @@ class GraceTest {
           }
         };
     var options = Kit.options(Mode.HOLD).lease(lease).grace(grace).build();
-    var records = new Records(key, key, NONE, options, new Grace(new Log(), Time::nowMs));
+    var records = new Records(key, key, NONE, options);
     var call = new Call(spy, 600_000, 600_000);
     assertEquals(
         Reply.Kind.GRANTED,
@@ -154,39 +147,25 @@ class GraceTest {
   }
 
   @Test
-  void anOlderServerGetsClaimsWithoutGraceAndOneWarning() throws CommandException {
+  void nothingRunsWithAServerThatIsTooOld() {
     var memory = new MemoryStore();
-    List<List<String>> refused = new ArrayList<>();
     var older =
         new Store() {
           @Override
           Object send(Command command, long deadlineMs) throws CommandException {
             List<String> words = command.arguments().stream().map(Wire::text).toList();
             if (words.contains("GRACE")) {
-              refused.add(words);
               throw CommandException.errorReply("ERR syntax error");
             }
             return memory.send(command, deadlineMs);
           }
         };
-    try (var warnings = new Warnings();
-        Hapax hapax = patient(older)) {
-      assertEquals("a", hapax.run("a", NONE, Kit.DEFAULTS, Operation::id).value());
-      assertEquals("b", hapax.run("b", NONE, Kit.DEFAULTS, Operation::id).value());
-      warnings.expectOne("Upgrade the server");
-      assertEquals(1, refused.size());
-      assertTrue(String.join(" ", refused.get(0)).endsWith("GRACE 10000"));
-
-      // The server may have been upgraded, so GRACE is tried again each minute.
-      refused.clear();
-      var nowMs = new AtomicLong();
-      var records = new Records(key, key, NONE, Kit.DEFAULTS, new Grace(new Log(), nowMs::get));
-      for (long atMs : List.of(0L, 59_999L, 60_000L)) {
-        nowMs.set(atMs);
-        records.claim(new Call(older, 5000, 5000), "attempt", false);
-      }
-      assertEquals(2, refused.size());
-      warnings.expectOne("Upgrade the server");
+    try (Hapax hapax = patient(older)) {
+      var error =
+          assertThrows(
+              ServerException.class, () -> hapax.run(key, NONE, Kit.DEFAULTS, Kit::mustNotRun));
+      assertTrue(
+          error.getMessage().contains("too old for this library: upgrade it"), error.getMessage());
     }
   }
 }

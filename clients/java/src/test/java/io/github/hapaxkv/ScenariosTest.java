@@ -133,7 +133,6 @@ class ScenariosTest {
 
   private static final class StorePlayer {
     private final RunOptions<String> options;
-    private final Grace grace = new Grace(new Log(), Time::nowMs);
     private final Records records;
     private final Map<Integer, String> attemptIds = new HashMap<>();
     private MemoryStore store = new MemoryStore();
@@ -145,7 +144,7 @@ class ScenariosTest {
 
     StorePlayer(RunOptions<String> options) {
       this.options = options;
-      records = new Records("key", "label", Kit.NONE, options, grace);
+      records = new Records("key", "label", Kit.NONE, options);
     }
 
     void play(JsonNode steps) throws CommandException {
@@ -232,7 +231,7 @@ class ScenariosTest {
         case "rival-claims" -> rival = records.claim(call(), Wire.newToken(), false);
         case "other-request-claims" ->
             rival =
-                new Records("key", "label", Fingerprint.of(2), options, grace)
+                new Records("key", "label", Fingerprint.of(2), options)
                     .claim(call(), Wire.newToken(), false);
         case "rival-renews" -> records.renew(call(), rival.token, options.leaseMs);
         case "rival-completes" -> records.complete(call(), rival.token, Wire.bytes(event));
