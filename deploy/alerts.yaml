@@ -30,25 +30,14 @@ groups:
           summary: "The data directory of {{ $labels.instance }} was removed or replaced. Do not stop the server: it may have the only copy of the data."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/rescue.md
       - alert: HapaxMemoryLow
-        # The server decides, as for the warning in its log. The rest applies only if that metric is missing.
-        expr: |
-          hapax_memory_warning_percent > 0
-          or (
-            100 * (
-              min_over_time(hapax_memory_used_bytes[15m]) and on (job, instance) hapax_info{maxmemory_policy="noeviction"}
-              or min_over_time(hapax_memory_record_bytes[15m])
-            ) / (hapax_memory_max_bytes > 0) >= 75
-            unless hapax_memory_warning_percent
-          )
+        # The server decides, as for the warning in its log.
+        expr: hapax_memory_warning_percent > 0
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} uses at least {{ $value | humanize }}% of maxmemory. At the limit, it refuses new operations. Raise the limit."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/sizing.md#how-much-you-need
       - alert: HapaxDiskLow
-        # The second line applies only if the metric of the warning is missing.
-        expr: |
-          hapax_disk_free_bytes and hapax_disk_warning_percent > 0
-          or hapax_disk_free_bytes < hapax_memory_used_bytes + hapax_result_files_bytes / 10 + 2^29 unless hapax_disk_warning_percent
+        expr: hapax_disk_free_bytes and hapax_disk_warning_percent > 0
         for: 10m
         annotations:
           summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free. Add space before writes are refused."

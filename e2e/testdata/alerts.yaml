@@ -19,11 +19,6 @@ tests:
       - {series: 'hapax_cluster_different_settings', values: '1x15 0x44'}
       - {series: 'hapax_errors_total{code="READONLY"}', values: '0+1x60'}
       - {series: 'hapax_errors_total{code="OOM"}', values: '7x60'}
-      - {series: 'hapax_info{maxmemory_policy="allkeys-lru"}', values: '1x60'}
-      - {series: 'hapax_memory_used_bytes', values: '100x60'}
-      - {series: 'hapax_memory_record_bytes', values: '10x60'}
-      - {series: 'hapax_memory_max_bytes', values: '100x60'}
-      - {series: 'hapax_result_files_bytes', values: '0x60'}
       - {series: 'hapax_disk_free_bytes', values: '900000000x60'}
       - {series: 'hapax_log_sync_seconds', values: '0.2x60'}
       - {series: 'hapax_log_syncs_total', values: '3x60'}
@@ -99,23 +94,6 @@ tests:
     input_series:
       - {series: 'hapax_errors_total{code="OOM"}', values: '0+1x60'}
     promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxRefusesWrites"}', value: 1}]}]
-  - interval: 1m
-    input_series:
-      - {series: 'hapax_memory_used_bytes', values: '80x60'}
-      - {series: 'hapax_memory_max_bytes', values: '100x60'}
-      - {series: 'hapax_info{maxmemory_policy="noeviction"}', values: '1x60'}
-    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxMemoryLow"}', value: 1}]}]
-  - interval: 1m
-    input_series:
-      - {series: 'hapax_memory_record_bytes', values: '80x60'}
-      - {series: 'hapax_memory_max_bytes', values: '100x60'}
-    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxMemoryLow"}', value: 1}]}]
-  - interval: 1m
-    input_series:
-      - {series: 'hapax_disk_free_bytes', values: '2000000000x60'}
-      - {series: 'hapax_memory_used_bytes', values: '1000000000x60'}
-      - {series: 'hapax_result_files_bytes', values: '7000000000x60'}
-    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxDiskLow"}', value: 1}]}]
   - interval: 1m
     input_series:
       - {series: 'hapax_cluster_disk_slow', values: '1x60'}
@@ -272,14 +250,10 @@ tests:
       - expr: *fired
         eval_time: 1h
         exp_samples: [{labels: '{alertname="HapaxMemoryLow"}', value: 1}, {labels: '{alertname="HapaxDiskLow"}', value: 1}]
-  - name: the server sees no reason to warn, so the rules for older servers are silent
+  - name: the server sees no reason to warn
     interval: 1m
     input_series:
       - {series: 'hapax_memory_warning_percent', values: '0x60'}
       - {series: 'hapax_disk_warning_percent', values: '0x60'}
-      - {series: 'hapax_memory_used_bytes', values: '90x60'}
-      - {series: 'hapax_memory_record_bytes', values: '80x60'}
-      - {series: 'hapax_memory_max_bytes', values: '100x60'}
-      - {series: 'hapax_result_files_bytes', values: '0x60'}
       - {series: 'hapax_disk_free_bytes', values: '400000000x60'}
     promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: []}]

@@ -103,16 +103,11 @@ tests:
     input_series:
       - {series: 'hapax_gateway_store_full{job="g"}', values: '1x40'}
       - {series: 'hapax_gateway_store_directory_gone{job="g"}', values: '0x40'}
-      - {series: 'hapax_gateway_store_memory_used_bytes{job="g"}', values: '80x40'}
-      - {series: 'hapax_gateway_store_memory_max_bytes{job="g"}', values: '100x40'}
-      - {series: 'hapax_gateway_store_disk_free_bytes{job="g"}', values: '1000x40'}
     promql_expr_test:
       - expr: *firing
         eval_time: 35m
         exp_samples:
           - {labels: '{alertname="HapaxGatewayStoreFull"}', value: 1}
-          - {labels: '{alertname="HapaxGatewayStoreMemoryLow"}', value: 1}
-          - {labels: '{alertname="HapaxGatewayStoreDiskLow"}', value: 1}
   - name: the store's directory is gone, which more memory or a restart would not repair
     interval: 1m
     input_series:
