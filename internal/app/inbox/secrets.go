@@ -1,23 +1,12 @@
 package inbox
 
-import (
-	"context"
-	"slices"
-)
+import "slices"
 
-// SecretList has the names of the secrets that one configuration has listed together for an inbox. It is stored as JSON.
+// SecretList has the names of the secrets that one configuration has listed together for an inbox.
 type SecretList struct {
-	Service string   `json:"service,omitempty"`
-	Secrets []string `json:"secrets"`
-	Former  []string `json:"former_secrets,omitempty"` // the service is known to have had these before
-}
-
-// SecretListStore is a Store that keeps these lists with each inbox. Only a Hapax server needs that: a user with the
-// permissions that v0.4 asked for may write the keys of inboxes, but not the registry of gateways.
-type SecretListStore interface {
-	// AddSecretList has no effect if the inbox has this list.
-	AddSecretList(ctx context.Context, route string, list SecretList) error
-	SecretLists(ctx context.Context, route string) ([]SecretList, error)
+	Service string
+	Secrets []string
+	Former  []string // the service is known to have had these before
 }
 
 // Known returns the secrets that the service of l is known to have had: its own, and those of each list that has its

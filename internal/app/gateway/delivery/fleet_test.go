@@ -150,7 +150,7 @@ func (f *fleet) move(from, toURL string) {
 	require.Equal(f, inboxops.Outcome{Done: 1}, b.Apply(f.Context(), m, nil))
 }
 
-// forgetGateways leaves the store as if only gateways of v0.4 had used it.
+// forgetGateways leaves the store without a registry.
 func (f *fleet) forgetGateways() {
 	require.NoError(f, f.rdb.Del(f.Context(), store.ValuePrefix+"routes", store.IDKey).Err())
 }

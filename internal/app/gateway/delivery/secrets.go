@@ -80,21 +80,7 @@ func (in *Inbox) hasHadSecret(inboxName, name string) (bool, error) {
 	ctx, cancel := context.WithTimeout(in.host.Aborted, in.route.Operations.Timeout)
 	defer cancel()
 	lists, err := registry.SecretLists(ctx, in.host.Values, inboxName)
-	if store, ok := in.host.Store.(inbox.SecretListStore); ok && err == nil {
-		var more []inbox.SecretList
-		more, err = store.SecretLists(ctx, inboxName)
-		lists = append(lists, more...)
-	}
 	return slices.Contains(in.place.SecretList().Known(lists), name), err
-}
-
-// rememberSecrets stores the names of the route's secrets with its inbox, if the registry cannot have them.
-func (in *Inbox) rememberSecrets(ctx context.Context) error {
-	store, ok := in.host.Store.(inbox.SecretListStore)
-	if !ok || !in.host.View().Unfit {
-		return nil
-	}
-	return store.AddSecretList(ctx, in.name, in.place.SecretList())
 }
 
 // warnOfGoneSecrets does not wait for a delivery, so that the operator can act while a route is paused or its service is

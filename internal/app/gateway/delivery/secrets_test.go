@@ -13,8 +13,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 )
 
-// userOfV04 has the permissions from the manual of v0.4, which lack the registry.
-const userOfV04 = "~httpidem:* +dedup +limit +ping +info ~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del"
+// withoutRegistry has the permissions for an inbox, but not those for the registry.
+const withoutRegistry = "~httpidem:* +dedup +limit +ping +info ~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del"
 
 func TestAWaitingEventIsSignedWithTheNewSecret(t *testing.T) {
 	withFleet(t, func(f *fleet) {
@@ -74,17 +74,19 @@ func TestEachEventOfTheEmbeddedStoreIsOurs(t *testing.T) {
 	})
 }
 
-// PostgreSQL is such a store.
-func TestAStoreWithoutListsOfSecretsOrARegistryKnowsOnlyTheListedOnes(t *testing.T) {
+func TestAGatewayWithoutTheRegistryKnowsOnlyTheListedSecrets(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		f.withForeignEvent(hooks("/")).stop()
-		f.useUser(userOfV04)
-		g := f.newGateway()
-		g.host.Store = struct{ inbox.Store }{g.host.Store}
-		g.start(hooks("/")).events("ours")
+		f.useUser(withoutRegistry)
+		g := f.start(hooks("/"))
+		g.events("ours")
 		f.setPaused(false, "/")
 		f.ranOnce("ours")
 		require.NotEmpty(f, f.lines("sender_id=theirs outcome=blocked .*may be another service's"))
+
+		g.reload(hooks("/"), regexp.MustCompile(`confirm-change: secret-\w+`).FindString(f.log.String()))
+		f.wait(2 * registry.RenewEvery)
+		f.got("ours", "theirs")
 	})
 }
 
@@ -118,52 +120,6 @@ func TestAnEventIsDeliveredOnceItsSecretTurnsOutToBeOurs(t *testing.T) {
 		f.wait(2 * registry.RenewEvery)
 		f.got("theirs")
 		f.logged(1, "Another one will sign them")
-	})
-}
-
-func TestARotationWithTheUserOfV04(t *testing.T) {
-	type step struct {
-		service, secrets string
-		reloads          bool
-	}
-	type rotation struct {
-		steps    []step
-		delivers bool
-	}
-	routeOf := func(s step) string {
-		route := hooksWith("/", strings.Fields(s.secrets)...)
-		if s.service != "" {
-			route += ", service: " + s.service
-		}
-		return route
-	}
-	forEach(t, map[string]rotation{
-		"both were listed": {[]step{{secrets: "a"}, {secrets: "b a"}, {secrets: "b"}}, true},
-		"two rotations":    {[]step{{secrets: "a"}, {secrets: "b a"}, {secrets: "c b"}, {secrets: "c"}}, true},
-		"a reload":         {[]step{{secrets: "a"}, {secrets: "b", reloads: true}, {secrets: "b"}}, true},
-		"one name":         {[]step{{service: "shop", secrets: "a"}, {service: "shop", secrets: "b"}}, true},
-		"never together":   {[]step{{secrets: "a"}, {secrets: "c b"}, {secrets: "c"}}, false},
-		"another name":     {[]step{{service: "shop", secrets: "a b"}, {service: "staging", secrets: "b"}}, false},
-	}, func(f *fleet, c rotation) {
-		f.useUser(userOfV04)
-		g := f.start(routeOf(c.steps[0]))
-		require.True(f, g.view.Load().Unfit)
-		f.setPaused(true, "/")
-		g.events("e")
-		for _, s := range c.steps[1:] {
-			if s.reloads {
-				g.reload(routeOf(s))
-			} else {
-				g = f.restart(g, routeOf(s))
-			}
-		}
-		f.setPaused(false, "/")
-		if c.delivers {
-			f.ranOnce("e")
-		} else {
-			f.ranOnce()
-			require.NotEmpty(f, f.lines("outcome=blocked .*may be another service's"))
-		}
 	})
 }
 

@@ -148,7 +148,6 @@ func scripted[T any](ctx context.Context, s *script, method, about string, call 
 
 type scriptedInbox struct {
 	inbox.Store
-	inbox.SecretListStore
 	*script
 }
 

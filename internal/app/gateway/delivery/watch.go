@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -84,11 +83,7 @@ func (set *Set) heartbeatToGroup(batch []*Inbox) error {
 	if err := set.host.Store.Heartbeat(ctx, namesOf(batch)...); err != nil {
 		return err
 	}
-	err := set.endHandovers(ctx, batch)
-	for _, in := range batch {
-		err = cmp.Or(err, in.rememberSecrets(ctx))
-	}
-	return err
+	return set.endHandovers(ctx, batch)
 }
 
 // inboxUpkeep is the state of the watch that survives a reload. Otherwise frequent reloads would repeat the hourly
@@ -266,7 +261,7 @@ func (w *inboxWatch) logBacklog(s inbox.Status, role inboxRole) {
 	}
 }
 
-// warnOfUnknownRoute is for a route that only gateways outside the registry have had, such as those of v0.4. Nothing has
+// warnOfUnknownRoute is for a route that only gateways outside the registry have had. Nothing has
 // compared it with the running routes.
 func (w *inboxWatch) warnOfUnknownRoute(name string) {
 	if w.host.View().Owners[name] != registry.Unknown {
