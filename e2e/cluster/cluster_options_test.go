@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,10 +31,6 @@ func TestOptionsOfDedupInACluster(t *testing.T) {
 	w.Want("1", "DEDUP free ABANDON "+pay("free"))
 	w.Want("1", "DEDUP lost RENEW "+pay("lost")+" 1")
 
-	harness.WaitFor(t, func() bool { // a node writes this file in the background
-		text, _ := os.ReadFile(filepath.Join(c.Nodes[0].Dir, "FORMATS"))
-		return len(text) > 0 && !strings.HasSuffix(string(text), " generation 0\n")
-	}, "the node does not note what the others read")
 	for _, n := range c.Nodes {
 		n.Kill()
 	}

@@ -26,7 +26,7 @@ func leaveStuck(t *testing.T, clock *pace.Clock, ask func(args ...string) string
 	t.Helper()
 	s := stuck{t: t, clock: clock, before: clock.Now()}
 	ask("IDEM", "payment", "BEGIN", "f", "o", "600000")
-	harness.WaitFor(t, func() bool { return !strings.Contains(ask("DEDUP", "held", "CLAIM", "1", "HOLD"), "UPGRADING") }, "HOLD is refused")
+	ask("DEDUP", "held", "CLAIM", "1", "HOLD")
 	s.after = clock.Now()
 	clock.Sleep(2 * time.Second) // ages are off by up to a second
 	ask("GET", "payment")

@@ -10,12 +10,8 @@ import (
 
 func TestTheSecretChangesBesideANodeOfARelease(t *testing.T) {
 	t.Parallel()
-	harness.BesideReleases(t, "v0.6", changeTheSecretBeside)
-}
-
-func changeTheSecretBeside(t *testing.T, release string) {
 	places := harness.Loopback(t)
-	places[0].Run = []string{"sh", "-c", `shift; exec "$0" "$@"`, harness.ProgramOfRelease(t, release, "./cmd/server")}
+	places[0].Run = insteadOfOurs(harness.ProgramOfRelease(t, harness.LastRelease(t), "./cmd/server"))
 	c := harness.NewClusterOn(t, nil, places, withApp...) // that server knows only the machine's clock
 	restart := func(n *harness.ClusterNode, args ...string) {
 		n.Stop(syscall.SIGTERM)

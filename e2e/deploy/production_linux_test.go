@@ -57,23 +57,15 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 
 	s3 := harness.StartS3(t)
 	harness.CreateFile(t, first.root+"/etc/hapax/rclone.conf", s3.Config)
-	today := olderServer == todaysServer(t) // the follower of v0.6 sends no tail with this key, and refuses a node
-	if !today {
-		s.steps[0] = strings.Replace(s.steps[0], " --keep-tail 48", "", 1) // as the page of that release says
-	}
 	s.follow("Backups")
 	s3.AwaitGeneration(first.units[followUnit].Log, "1")
-	if today {
-		s.wantTailIn(s3)
-	}
+	s.wantTailIn(s3)
 	threeNodes := s.follow("Three nodes")
 	s.payments.awaitMore()
 	s.follow("Upgrade")
 	s.payments.awaitMore()
 	backedUp := s.payments.acknowledged()
 	first.awaitNextGeneration(s3)
-	_, rollback, _ := strings.Cut(string(harness.Read(t, "../CHANGELOG.md")), "\n### Rolling back to v0.7")
-	first.run(s.archive, harness.FencedBlocks(rollback, "sh")[0].Text) // the older programs may be those of v0.7
 	s.follow("Roll back")
 	s.payments.awaitMore()
 	stopPaying()
@@ -97,11 +89,9 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	s.payments.wantReplays(backedUp)
 	s.payments.pay("after-the-restore")
 	harness.WantEqual(t, 0, len(s.steps))
-	if today {
-		first.units[followUnit].AwaitLog("this store now continues the backups")
-		s3.AwaitGeneration(first.units[followUnit].Log, "")
-		first.systemctl("stop", followUnit)
-	}
+	first.units[followUnit].AwaitLog("this store now continues the backups")
+	s3.AwaitGeneration(first.units[followUnit].Log, "")
+	first.systemctl("stop", followUnit)
 }
 
 // askSupport starts the console with the command of a section, and finds a payment in it. It takes today's program.

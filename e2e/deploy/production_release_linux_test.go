@@ -8,7 +8,6 @@ import (
 
 func TestProductionFromTheLastRelease(t *testing.T) {
 	t.Parallel()
-	harness.BesideReleases(t, "v0.6", func(t *testing.T, release string) {
-		goToProduction(t, harness.ProgramOfRelease(t, release, "./cmd/hapax"), harness.ProgramOfRelease(t, release, "./cmd/server"))
-	})
+	release := harness.LastRelease(t)
+	goToProduction(t, harness.ProgramOfRelease(t, release, "./cmd/hapax"), harness.ProgramOfRelease(t, release, "./cmd/server"))
 }

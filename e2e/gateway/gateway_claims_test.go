@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
-	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // startIssuer returns the URL of its keys, and a function that signs a token with these further claims.
@@ -74,7 +73,7 @@ func TestAUserWithinAnOrganisation(t *testing.T) {
 	pay(bobAtAcme, "january", "payout 3")
 }
 
-// v0.12 has no scope of several claims. An auth service that names the same caller keeps the records.
+// An auth service that names the same caller keeps the records.
 func TestAnAuthServiceKeepsTheRecordsOfSeveralClaims(t *testing.T) {
 	t.Parallel()
 	var payouts atomic.Int64
@@ -94,9 +93,6 @@ func TestAnAuthServiceKeepsTheRecordsOfSeveralClaims(t *testing.T) {
 	harness.WantEqual(t, "payout 1", pay(""))
 	g.Stop(syscall.SIGTERM)
 
-	if testsize.Long() {
-		g.Command[0] = harness.ProgramOfRelease(t, "v0.12", "./cmd/hapax")
-	}
 	g.Command = append(g.Command[:slices.Index(g.Command, "--scope")], "--scope", "auth:"+service.URL)
 	g.Start()
 	harness.WantEqual(t, "payout 1", pay("sub=Lee%2C%20Ann|100%25,org_id=7"))

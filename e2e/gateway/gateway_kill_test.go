@@ -36,19 +36,13 @@ type trap struct {
 	spell  map[string]string // what the store receives for each command of a killStep
 	next   atomic.Pointer[killStep]
 	sprung atomic.Bool
-	marks  sync.Map // the keys of upgrade marks
 }
 
 var recordKey = regexp.MustCompile(`httpidem:\{?[0-9a-f]{64}`)
 
-// springs tells whether a command is that of the step. The claim and the accept of an upgrade mark come before those of a webhook.
+// springs tells whether a command is that of the step.
 func (p *trap) springs(step *killStep, command []byte) bool {
-	key := string(recordKey.Find(command))
-	if bytes.Contains(command, []byte("upgrade mark: ")) {
-		p.marks.Store(key, true)
-	}
-	_, mark := p.marks.Load(key)
-	return step != nil && mark == step.mark && key != "" && bytes.Contains(command, []byte(p.spell[step.command]))
+	return step != nil && recordKey.Match(command) && bytes.Contains(command, []byte(p.spell[step.command]))
 }
 
 func newTrap(t *testing.T, network, store string, spell map[string]string) *trap {
@@ -101,16 +95,8 @@ func (p *trap) relay(gateway net.Conn, network, addr string) {
 type killStep struct {
 	name                       string
 	command                    string // that the gateway is sending; "" while the service runs
-	mark                       bool   // the command is for an upgrade mark, which only the webhook has
 	arrives, killService       bool
 	status, payments, webhooks int // the status of the repeated payment, and how often each kind runs
-}
-
-func (s *killStep) paths() []string {
-	if s.mark {
-		return []string{"/hook"}
-	}
-	return []string{"/", "/hook"}
 }
 
 // A gateway or the service is killed at each step of a payment and of a webhook. Another gateway gets the repeat.
@@ -126,8 +112,6 @@ func killAtEachStep(t *testing.T, trap *trap, trappedStore, store string, endLea
 	routes := bothRoutes(t, service, service, "10m")
 	doomed := harness.StartGateway(t, "--config", routes, "--store", trappedStore)
 	steps := []killStep{
-		{name: "in-the-mark", command: "claim", mark: true, arrives: true, webhooks: 1},
-		{name: "after-the-mark", command: "accept", mark: true, arrives: true, webhooks: 1},
 		{name: "before-claim", command: "claim", status: 200, payments: 1, webhooks: 1},
 		{name: "after-claim", command: "claim", arrives: true, status: 409, payments: 0, webhooks: 1},
 		{name: "in-the-service", status: 409, payments: 1, webhooks: 2},
@@ -136,7 +120,7 @@ func killAtEachStep(t *testing.T, trap *trap, trappedStore, store string, endLea
 		{name: "after-accept", command: "accept", arrives: true, status: 200, payments: 1, webhooks: 1},
 	}
 	for _, step := range steps {
-		for _, path := range step.paths() {
+		for _, path := range []string{"/", "/hook"} {
 			url, name, victim := doomed.URL()+path, path+"/"+step.name, doomed
 			var sent sync.WaitGroup
 			if step.command == "" {
@@ -158,7 +142,7 @@ func killAtEachStep(t *testing.T, trap *trap, trappedStore, store string, endLea
 	endLeases()
 	other := harness.StartGateway(t, "--config", routes, "--store", store)
 	for _, step := range steps {
-		for _, path := range step.paths() {
+		for _, path := range []string{"/", "/hook"} {
 			want := map[string][2]int{"/": {step.status, step.payments}, "/hook": {200, step.webhooks}}[path]
 			name, status, body := path+"/"+step.name, 0, ""
 			harness.WaitFor(t, func() bool {

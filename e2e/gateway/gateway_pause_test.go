@@ -169,7 +169,7 @@ func (p *pause) start(store, service string) *harness.WebProgram {
 	if strings.Contains(route, "upstream-ca") {
 		route = strings.Replace(route, "http://", "https://", 1)
 	}
-	return harness.StartGateway(p.t, "--store", store, "--upgrade-marks=false", "--config", harness.WriteRoutes(p.t, route))
+	return harness.StartGateway(p.t, "--store", store, "--config", harness.WriteRoutes(p.t, route))
 }
 
 func (p *pause) seeStore(sent string) (hold <-chan struct{}, pass bool) {

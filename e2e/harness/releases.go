@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
-	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // releases returns the commits of the releases by their names, and the name of the last one. CHANGELOG.md lists them.
@@ -20,15 +19,10 @@ func releases(t *testing.T) (commits map[string]string, last string) {
 	return commits, last
 }
 
-// BesideReleases runs a parallel subtest with the last release. At the full size, it runs one with an older release too.
-func BesideReleases(t *testing.T, older string, test func(t *testing.T, release string)) {
+// LastRelease returns the name of the only release that may run beside this one.
+func LastRelease(t *testing.T) string {
 	_, last := releases(t)
-	for _, release := range testsize.Of([]string{last}, []string{last, older}) {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			test(t, release)
-		})
-	}
+	return last
 }
 
 // ProgramOfRelease builds a program of a release. args are a package, or Go files.

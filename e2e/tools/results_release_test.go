@@ -12,14 +12,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// v0.6 is the last release that leaves all of a zstd frame to its library.
-func TestAnOlderReleaseReadsOurResultFiles(t *testing.T) {
+func TestTheLastReleaseReadsOurResultFiles(t *testing.T) {
 	t.Parallel()
-	harness.BesideReleases(t, "v0.6", readOurResultFilesWith)
-}
-
-func readOurResultFilesWith(t *testing.T, release string) {
-	older := harness.ProgramOfRelease(t, release, "./cmd/server")
+	older := harness.ProgramOfRelease(t, harness.LastRelease(t), "./cmd/server")
 	dir, ctx := t.TempDir(), t.Context()
 	s := harness.Start(t, dir, "--results-on-disk-after", "0")
 	rdb, rnd := clientAt(t, s.Addr).Redis(), rand.New(rand.NewPCG(1, 2))

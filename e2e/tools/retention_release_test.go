@@ -49,14 +49,9 @@ func startOlder(t *testing.T, older, dir string, flags ...string) *harness.WebPr
 	return s
 }
 
-// v0.6 is the last release whose ACCEPT takes at most 30 days.
-func TestAnOlderReleaseKeepsOurDeadlines(t *testing.T) {
+func TestTheLastReleaseKeepsOurDeadlines(t *testing.T) {
 	t.Parallel()
-	harness.BesideReleases(t, "v0.6", keepOurDeadlinesWith)
-}
-
-func keepOurDeadlinesWith(t *testing.T, release string) {
-	older := harness.ProgramOfRelease(t, release, "./cmd/server")
+	older := harness.ProgramOfRelease(t, harness.LastRelease(t), "./cmd/server")
 	dir, trail, ctx := t.TempDir(), filepath.Join(t.TempDir(), "audit.jsonl"), t.Context()
 	s := harness.Start(t, dir, "--audit-file", trail, "--results-on-disk-after", "0")
 	c, result := clientAt(t, s.Addr), strings.Repeat("paid ", 1000)
