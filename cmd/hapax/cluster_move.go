@@ -191,7 +191,7 @@ func (r *clusterRun) printPlan(c *clusterops.Cluster, plan *clusterops.Plan) {
 	for _, g := range c.Groups {
 		if slotmap.Count(g.Slots) == slotmap.Slots { // so far, any client could work
 			r.say("First switch all programs to cluster clients. Other clients fail for the keys that move, and their running operations get stuck.")
-			r.say("With ACLs, the gateways' user needs +cluster|slots +cluster|groups. Gateways of v0.5 also need a redis+cluster:// URL.")
+			r.say("With ACLs, the gateways' user needs +cluster|slots +cluster|groups.")
 		}
 		if len(g.Slots) == 0 && slices.ContainsFunc(plan.Steps, func(s clusterops.Step) bool { return s.To == g.ID }) {
 			r.say("This fills the empty %v. If you have drained it and want it gone, do not go on, but run: hapax cluster forget %v", g, g.ID)

@@ -25,7 +25,7 @@ var ErrUnfinishedRestore = errors.New("a restore into this directory has not fin
 
 const (
 	// manifestVersion is that of a manifest that names a checkpoint. Others have the oldest version that can say
-	// what they say: 2 for a node of a cluster, and 1 for a standalone server. So older releases read them.
+	// what they say: 2 for a node of a cluster, and 1 for a standalone server.
 	manifestVersion = 3
 	// MaxManifestBytes is far more than a manifest needs. A larger file is not read.
 	MaxManifestBytes = 32 << 10

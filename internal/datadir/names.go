@@ -49,7 +49,7 @@ const (
 	HaltedName = "HALTED"
 	// TermsName is the replica.Options.TermsFile of a node.
 	TermsName = "TERMS"
-	// FormatsName says which generation of records all members of the cluster read.
+	// FormatsName is a file that nodes up to v0.14 write. It belongs to the store, although nothing reads it.
 	FormatsName = "FORMATS"
 	// GivenUpName lists the result files that a node has removed to make space for those of the leader.
 	GivenUpName = "GIVEN-UP"

@@ -49,7 +49,7 @@ func failedRescue(dir string, names []string) error {
 // AfterFailedRescue says what to do with a directory that has these names, or returns "" if no rescue has failed there.
 //
 // No tool may remove the marker. It also exists while a process still has the only copy and needs the directory for its
-// rescue, and no lock shows that process: v0.12 takes none, and a full disk may refuse the lock file.
+// rescue, and no lock shows that process: a full disk may refuse the lock file.
 func AfterFailedRescue(dir string, names []string) string {
 	if !slices.Contains(names, RescueFailedName) || slices.Contains(names, RescueName) {
 		return ""

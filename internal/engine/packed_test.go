@@ -16,7 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
 )
 
-// A packed entry takes half the memory, but as much as ever in a checkpoint or on a node of v0.10. So these tests
+// A packed entry takes half the memory, but as much as ever in a checkpoint. So these tests
 // run two stores that differ only in the case of their keys. Both must treat the disk in the same way.
 
 // till stores the records of a gateway. It has no model, which would be slow with so many keys.

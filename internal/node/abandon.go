@@ -56,7 +56,7 @@ func (n *Node) mayAbandon(cluster uint64, answers []peers.Hello) bool {
 }
 
 // mayLead reports whether member a could still be elected, because a majority of the voters that it knows have
-// answered. A node that is loading, or runs an older version, names no voters, and counts as electable.
+// answered. A node that is loading names no voters, and counts as electable.
 func mayLead(a peers.Hello, members []peers.Hello) bool {
 	return !a.Empty && mostAnswer(a.Voters, members) && mostAnswer(a.FormerVoters, members)
 }

@@ -210,7 +210,7 @@ func TestAdviceWithoutALeader(t *testing.T) {
 		"nobody has copied its data":   {[]peers.Hello{fresh, fresh, empty}, "stop the node at n2, and start again with an empty directory"},
 		"a majority is there":          {[]peers.Hello{fresh, member(2, 1, 2, 3), member(3, 1, 2, 3)}, ""},
 		"a node is down":               {[]peers.Hello{fresh, member(3, 1, 2, 3)}, ""},
-		"a node loads, or is too old":  {[]peers.Hello{fresh, fresh, member(3)}, ""},
+		"a node loads":                 {[]peers.Hello{fresh, fresh, member(3)}, ""},
 		"one node has outdated voters": {[]peers.Hello{fresh, member(2, 1), member(3, 1, 2, 3)}, ""},
 	} {
 		var said []string

@@ -18,7 +18,7 @@ func TestShorterTimeoutCountsOnlyAfterTheOldLease(t *testing.T) {
 		return []peers.Hello{
 			{Node: 1, Settings: map[string]string{timeoutSetting: "300"}},
 			{Node: 2, Settings: map[string]string{timeoutSetting: other}},
-			{Node: 3}, // of an earlier version
+			{Node: 3}, // has told nothing
 		}
 	}
 	require.False(t, n.mayBreakLease(answers("300")))

@@ -23,7 +23,7 @@ func TestSlowDisk(t *testing.T) {
 		"all the time":        {func(*moment) {}, 690, []int64{60, 660}},
 		"all disks alike":     {func(m *moment) { m.other.SyncMicro = 100_000 }, 0, nil},
 		"slower but fast":     {func(m *moment) { m.ownMicro = 10_000 }, 0, nil},
-		"an older release":    {func(m *moment) { m.other.SyncMicro = 0 }, 0, nil},
+		"an unknown speed":    {func(m *moment) { m.other.SyncMicro = 0 }, 0, nil},
 		"short stalls":        {func(m *moment) { m.ownMicro *= min(m.second%10, 1) }, 0, nil},
 		"less than a minute":  {func(m *moment) { m.ownMicro *= min(m.second%50, 1) }, 14 * 39, nil},
 		"other has no vote":   {func(m *moment) { m.member.Voter = false }, 690, nil},

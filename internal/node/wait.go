@@ -125,8 +125,7 @@ func adviceOtherCluster(own uint64, answers []peers.Hello) string {
 
 // awaitOthers waits until the cluster works without this damaged node. It implements engine.Cluster.Damaged. This node
 // answers no leader meanwhile, so a leader that stays in office has a majority without it, and has all acknowledged
-// writes. A slow leader can be late to step down, so it must also hold its lease. Older versions do not report their
-// lease.
+// writes. A slow leader can be late to step down, so it must also hold its lease.
 func (n *Node) awaitOthers(cluster uint64, damage, lastResort string, stopped func() bool) error {
 	if len(n.o.Nodes) == 1 {
 		return fmt.Errorf("%s. Nothing was changed. No other node has the data. %s", damage, lastResort)

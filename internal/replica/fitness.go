@@ -39,7 +39,7 @@ func (g *Group) hasData(monoNano int64) bool { return g.CaughtUp(monoNano) && !g
 // still votes for others. g.mu is held.
 func (g *Group) leadsTooEarly(m *pb.Message) bool {
 	stands := m.GetType() == pb.MsgPreVote && m.GetFrom() == g.o.ID
-	isAsked := m.GetType() == pb.MsgTimeoutNow && m.GetTo() == g.o.ID // a leader of v0.6 may choose a node that loads
+	isAsked := m.GetType() == pb.MsgTimeoutNow && m.GetTo() == g.o.ID // the load may have begun after the leader chose this node
 	if !stands && !isAsked || g.hasData(g.o.Clock.MonoNano()) {
 		return false
 	}

@@ -122,7 +122,7 @@ func fingerprint(e *pb.Entry) uint64 {
 }
 
 // withHistory adds what contradicts needs to a message of the leader. It uses fields that the library ignores in
-// these messages, as do nodes of earlier versions. g.mu is held.
+// these messages. g.mu is held.
 func (g *Group) withHistory(m *pb.Message) *pb.Message {
 	switch m.GetType() {
 	case pb.MsgApp:

@@ -14,14 +14,14 @@ import (
 // answers also name the last record that somebody waits for. Until a follower has that record, both sides
 // send their news at once. Other writes cost no further message.
 //
-// The numbers are in fields that the library ignores in these messages, as do nodes of earlier versions.
+// The numbers are in fields that the library ignores in these messages.
 
 // hurry is what the nodes have told each other about that. Group.mu guards all but awaited.
 type hurry struct {
 	awaited  atomic.Uint64          // a committed record, so every later leader has it too
 	told     uint64                 // awaited, as the other side knows it
 	reported uint64                 // the last record of this node's store, as the leader knows it
-	applied  map[uint64]journal.LSN // the same of the followers. Earlier versions do not tell it
+	applied  map[uint64]journal.LSN // the same of the followers
 }
 
 // Hurry makes the committed record lsn reach the stores of the followers soon. It does not wait.

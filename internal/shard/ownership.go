@@ -138,7 +138,7 @@ func (tx *Tx) Serves(slot uint16) bool {
 }
 
 // Load is what some slots have. The bytes are estimates, from the averages of their shards. They are those of
-// unpacked entries, because the target of a move may be an older release.
+// unpacked entries, because a move sends whole keys, and its target may pack fewer of them.
 type Load struct {
 	Keys        int64
 	MemoryBytes int64 // without the records that are in memory only until they move to disk

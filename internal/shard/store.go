@@ -131,8 +131,7 @@ type Memory struct {
 	RecordBytes int64 // what they take of EntryBytes
 	// VolatileBytes is what the other keys with a deadline take of EntryBytes.
 	VolatileBytes int64
-	// SavedBytes is how much more the entries would take if none were packed. Files, messages and older releases
-	// do not pack.
+	// SavedBytes is how much more the entries would take if none were packed. Files and messages do not pack.
 	SavedBytes int64
 	PeakBytes  int64 // greatest UsedBytes that any call has returned
 }

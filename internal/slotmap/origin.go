@@ -19,7 +19,7 @@ func (s *State) Founder() ID {
 	return s.Cluster
 }
 
-// ForDrill returns a copy without any address. It has another cluster id, because v0.5 does not know the field Drill.
+// ForDrill returns a copy without any address. It has another cluster id, so that no real group takes it for its own.
 // That id is the same in all groups of the drill.
 func (s *State) ForDrill() *State {
 	c := s.Clone()

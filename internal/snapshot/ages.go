@@ -10,9 +10,8 @@ import (
 )
 
 // The record of a pending IDEM operation has no room for the time when it began. So a piece with
-// such records starts with one more entry, which lists their times. Older releases refuse every
-// unknown kind of block and every unknown flag, but must load this snapshot during a rolling
-// upgrade. To them this entry is a key that expired in 1970.
+// such records starts with one more entry, which lists their times. That entry has the form of a
+// key that expired in 1970, so it needs neither a kind of block nor a flag of its own.
 
 const agesDeadlineMilli = 1
 

@@ -9,7 +9,7 @@ import (
 )
 
 // A checkpoint is a snapshot that needs result files. Its entries of type results.EntryType have a reference
-// in place of their value, and its last block lists the files. Older releases refuse its flag.
+// in place of their value, and its last block lists the files.
 
 const (
 	flagCheckpoint = 1

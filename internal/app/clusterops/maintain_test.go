@@ -19,8 +19,6 @@ type withSpares struct {
 	canned
 	mu    sync.Mutex
 	votes map[int]bool // by member
-	older bool         // the leader is of v0.6
-	heir  int          // gets the vote if the leader is not told to whom
 }
 
 func (c *withSpares) Do(ctx context.Context, address string, args ...any) (any, error) {
@@ -49,10 +47,7 @@ func (c *withSpares) Do(ctx context.Context, address string, args ...any) (any, 
 }
 
 func (c *withSpares) forget(options []any) (any, error) {
-	heir := c.heir
-	if len(options) > 0 && c.older {
-		return nil, errors.New("ERR wrong number of arguments for 'cluster|forget' command")
-	}
+	heir := 4 // the first spare
 	if len(options) > 0 {
 		heir = int(parseID(fmt.Sprint(options[1])))
 	}
@@ -64,34 +59,13 @@ func (c *withSpares) forget(options []any) (any, error) {
 func TestReplaceGivesTheVoteToTheNamedNode(t *testing.T) { synctest.Test(t, testReplace) }
 
 func testReplace(t *testing.T) {
-	for name, test := range map[string]struct {
-		older, otherSpare bool
-		heir              int
-		refusal           string
-	}{
-		"two spares":                       {otherSpare: true, heir: 4},
-		"an older leader with one spare":   {older: true, heir: 5},
-		"an older leader with two spares":  {older: true, otherSpare: true, heir: 4, refusal: "could give the vote to h:4"},
-		"a spare joins in the last moment": {older: true, heir: 4, refusal: "h:5 has no vote yet"},
-	} {
-		nodes := &withSpares{
-			canned: canned{replies: map[string]any{}}, votes: map[int]bool{1: true, 2: true, 3: true, 5: false}, older: test.older, heir: test.heir,
-		}
-		if test.otherSpare {
-			nodes.votes[4] = false
-		}
-		tool := &Tool{Nodes: nodes, Seeds: []string{"h:1"}, Progress: func(string) {}, Patience: time.Minute}
-		plan, err := tool.PlanReplacement(t.Context(), "h:3", "h:5")
-		require.NoError(t, err, name)
-		err = tool.Replace(t.Context(), plan)
-		if test.refusal != "" {
-			require.ErrorContains(t, err, test.refusal, name)
-			continue
-		}
-		require.NoError(t, err, name)
-		require.True(t, nodes.votes[5], name)
-		require.False(t, nodes.votes[4], name)
-	}
+	nodes := &withSpares{canned: canned{replies: map[string]any{}}, votes: map[int]bool{1: true, 2: true, 3: true, 4: false, 5: false}}
+	tool := &Tool{Nodes: nodes, Seeds: []string{"h:1"}, Progress: func(string) {}, Patience: time.Minute}
+	plan, err := tool.PlanReplacement(t.Context(), "h:3", "h:5")
+	require.NoError(t, err)
+	require.NoError(t, tool.Replace(t.Context(), plan))
+	require.True(t, nodes.votes[5])
+	require.False(t, nodes.votes[4])
 }
 
 // replyError is an error reply of a server.
@@ -143,7 +117,7 @@ func testFailover(t *testing.T) {
 		failure  string
 	}{
 		"the leader answers late":       {answers: []error{noAnswer}, changeAt: 1},
-		"the same, as v0.6 tells it":    {answers: []error{noLeader}, changeAt: 1},
+		"no node leads meanwhile":       {answers: []error{noLeader}, changeAt: 1},
 		"the reply is lost":             {answers: []error{errors.New("connection reset")}, changeAt: 1},
 		"the request is lost":           {answers: []error{noAnswer, nil}, changeAt: 2},
 		"the hand-over is on its way":   {answers: []error{noAnswer, noTarget}, changeAt: 2},

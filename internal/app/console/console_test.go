@@ -216,7 +216,7 @@ func TestOnlyAPersonStartsASearch(t *testing.T) {
 	require.Contains(t, v.send("/operations?search=1", nil).Body.String(), "The search was stopped.")
 	v.do("dedup", "a", "claim", 600000, "label", "acct_17")
 	v.do("dedup", "b", "claim", 600000, "label", "acct_18")
-	require.NotContains(t, v.await("/operations?label=_17", "1 open"), "acct_18")
+	require.NotContains(t, v.await("/operations?find=_17", "1 found, as of"), "acct_18")
 }
 
 func TestOverviewOfARealServer(t *testing.T) {
@@ -280,7 +280,7 @@ func TestOneBoxFindsKeysCallersAndEvents(t *testing.T) {
 	// The record with the event's body has no page, and no form can remove it.
 	body := v.redis().Keys(t.Context(), ops.InboxKeyPrefix+"*a0").Val()[0]
 	require.Contains(t, v.send(operationLink(body), nil).Body.String(), "This record is no operation.")
-	seen, err := v.store.Operations().Look(t.Context(), body) // as the console of v0.6 showed it
+	seen, err := v.store.Operations().Look(t.Context(), body)
 	require.NoError(t, err)
 	form := url.Values{"token": {v.guard.token}, "key": {body}, "version": {seen.Version}, "outcome": {"reopen"}}
 	require.Contains(t, v.send("/operations/resolve", form).Body.String(), "Nothing was changed.")

@@ -35,7 +35,7 @@ func TestHealthOfGroups(t *testing.T) {
 		change     func(a, b *store.GroupStatus)
 	}{
 		{want: "All is well."},
-		{want: "Group at b:1: Memory is 95% full.", b: "used_memory:950000"}, // the sum is below half
+		{want: "Group at b:1: Memory is 95% full.", b: "memory_kept_bytes:950000 memory_warning_percent:95"}, // the sum is below half
 		{want: "Group at b:1: 1 node is down.", b: "cluster_nodes:3 cluster_nodes_up:2"},
 		{want: "Group at a:1: The store keeps no log", a: "log_enabled:0"},
 		{want: "3 operations are stuck", a: "dedup_unknown_claims:1", b: "dedup_unknown_claims:2"},
@@ -64,7 +64,7 @@ func TestChartsAddTheGroups(t *testing.T) {
 
 func TestTheOverviewShowsAMove(t *testing.T) {
 	var o overview
-	o.describeGroups([]sample{twoGroups(0, "", "used_memory:500000", func(a, _ *store.GroupStatus) {
+	o.describeGroups([]sample{twoGroups(0, "", "memory_kept_bytes:500000", func(a, _ *store.GroupStatus) {
 		a.Report.Sending = &slotmap.Progress{Move: slotmap.Move{To: 2, Slots: slotmap.Range{First: 7, Last: 9}}, SentBytes: 1 << 20, TotalBytes: 4 << 20}
 	})})
 	var page strings.Builder

@@ -144,7 +144,7 @@ func (f *findings) operations(s sample) {
 	}
 }
 
-// forgetting warns before the first unknown outcome expires. An older server does not say when.
+// forgetting warns before the first unknown outcome expires.
 func (f *findings) forgetting(s sample) {
 	ttl := time.Duration(s.Open.UnknownTTLMilli.Value) * time.Millisecond
 	if s.Open.UnknownTTLMilli.Known && ttl < ops.WarningPeriod {

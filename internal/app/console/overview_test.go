@@ -48,7 +48,7 @@ func TestForecast(t *testing.T) {
 	} {
 		var texts []string
 		for second := 0; second <= 90; second += 2 {
-			texts = append(texts, fmt.Sprint("used_memory:", c.use(second)))
+			texts = append(texts, fmt.Sprint("memory_kept_bytes:", c.use(second)))
 		}
 		samples := watched(texts...)
 		require.Contains(t, memoryRoom(samples).Trend, c.want)
@@ -60,7 +60,7 @@ func TestForecast(t *testing.T) {
 func TestAForecastRaisesNoWarning(t *testing.T) {
 	var texts []string
 	for second := 0; second <= 90; second += 2 {
-		texts = append(texts, fmt.Sprint("used_memory:", 5000*second))
+		texts = append(texts, fmt.Sprint("memory_kept_bytes:", 5000*second))
 	}
 	samples := watched(texts...)
 	rooms := []room{memoryRoom(samples), diskRoom(samples)}
@@ -71,7 +71,6 @@ func TestAForecastRaisesNoWarning(t *testing.T) {
 func TestHealth(t *testing.T) {
 	const three = "cluster_nodes:3 master_repl_offset:50 slave0:ip=a,port=1,offset=50 "
 	const noLimit = "maxmemory:0 memory_warning_percent:0 used_memory_rss:80 total_system_memory:100"
-	const fullDisk = "log_size_bytes:8000 disk_free_bytes:2000 "
 	for _, c := range [][3]string{
 		{"All is well.", "", "idem_oldest_pending_msec:900"},
 		{"All is well.", "errorstat_OOM:count=7", "errorstat_OOM:count=7"},
@@ -85,16 +84,12 @@ func TestHealth(t *testing.T) {
 		{"lack of memory", "", "errorstat_OOM:count=1"},
 		{"Memory is 76% full.", "", "used_memory:950000 memory_kept_bytes:760000 memory_warning_percent:75"},
 		{"All is well.", "used_memory:950000", "used_memory:950000 memory_kept_bytes:700000 memory_warning_percent:0"},
-		{"Memory is 75% full.", "used_memory:950000", "used_memory:750000"}, // an older server
-		{"All is well.", "used_memory:749999", "used_memory:950000"},
 		{"Memory is 80% full.", noLimit, noLimit},
-		{"The disk is full", "", "aof_last_write_status:err dedup_unknown_claims:1"},
+		{"The disk is full", "", "alarms:disk_full dedup_unknown_claims:1"},
 		{"Memory is full", "", "alarms:memory_full"},
 		{"refuses new operations: the disks of other nodes", "", "alarms:other_disks_full,of_a_later_release"},
 		{"takes 86% of the disk space", "", "disk_used_percent:86 disk_warning_percent:85"},
-		{"All is well.", fullDisk, fullDisk + "disk_used_percent:86 disk_warning_percent:0"},
-		{"takes 80% of the disk space", fullDisk, fullDisk}, // an older server
-		{"All is well.", "", fullDisk},
+		{"All is well.", "", "disk_used_percent:86 disk_warning_percent:0"},
 		{"2 operations are stuck", "", "dedup_unknown_claims:2"},
 		{"open for 3 min", "", "idem_oldest_pending_msec:200000"},
 		{"open for 3 min", "", "dedup_oldest_claimed_msec:200000"},
@@ -131,9 +126,9 @@ func TestHealthWarnsBeforeAnOutcomeIsForgotten(t *testing.T) {
 }
 
 func TestDiskUseHasTheResultFiles(t *testing.T) {
-	r := diskRoom(watched("", "log_size_bytes:1048576 snapshot_last_bytes:1048576 result_files_bytes:4194304 disk_free_bytes:2097152"))
+	r := diskRoom(watched("", "log_size_bytes:1048576 snapshot_last_bytes:1048576 result_files_bytes:4194304 disk_free_bytes:2097152 disk_used_percent:87"))
 	require.Contains(t, r.Of, "6.0 MiB")
-	require.EqualValues(t, 87, r.Percent, "the next snapshot counts too")
+	require.EqualValues(t, 87, r.Percent)
 }
 
 func TestTheOverviewShowsTheWarningsOfGateways(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/base/fill"
 )
 
@@ -23,15 +22,15 @@ type room struct {
 	warns            bool
 }
 
-// warns reports whether memory or disk is full enough for a warning. Normally the server says so. If it is older or has
-// no limit, its rule is applied to our samples of the last minute.
-func warns(samples []sample, said store.Gauge, percent func(sample) int64) bool {
-	if said.Known {
-		return said.Value > 0
-	}
+// memoryWarns reports whether memory is full enough for a warning. Normally the server says so. If it has no limit, its
+// rule is applied to our samples of the last minute.
+func memoryWarns(samples []sample) bool {
 	now := last(samples)
+	if now.Memory.MaxBytes.Value > 0 {
+		return now.Memory.WarningPercent.Value > 0
+	}
 	return !slices.ContainsFunc(since(samples, now.at.Add(-fill.Patience)), func(s sample) bool {
-		return s.sameRun(now) && fill.Level(percent(s)) == 0
+		return s.sameRun(now) && fill.Level(fill.Percent(s.Memory.Use())) == 0
 	})
 }
 
@@ -48,10 +47,7 @@ func memoryRoom(samples []sample) room {
 	case s.Memory.Evicts:
 		r.Of += ", without the keys that may be evicted"
 	}
-	said := s.Memory.WarningPercent
-	said.Known = said.Known && s.Memory.MaxBytes.Value > 0
-	r.Percent = fill.Percent(used, limit)
-	r.warns = warns(samples, said, func(s sample) int64 { return fill.Percent(s.Memory.Use()) })
+	r.Percent, r.warns = fill.Percent(used, limit), memoryWarns(samples)
 	// Not the resident memory, which grows and falls with the garbage collector.
 	use := func(s sample) int64 { return s.Memory.UsedBytes.Value }
 	if s.Memory.MaxBytes.Value > 0 {
@@ -70,8 +66,8 @@ func diskRoom(samples []sample) room {
 	if !s.Disk.FreeBytes.Known {
 		return room{Name: "Disk", Amount: size(used), Of: "in log, snapshot and results", Percent: -1, Trend: "This server does not tell how much is free."}
 	}
-	r := room{Name: "Disk", Amount: size(free), Of: "free; log, snapshot and results take " + size(used), Percent: s.Disk.UsedPercent()}
-	r.warns = warns(samples, s.Disk.WarningPercent, func(s sample) int64 { return s.Disk.UsedPercent() })
+	r := room{Name: "Disk", Amount: size(free), Of: "free; log, snapshot and results take " + size(used), Percent: s.Disk.Percent.Value}
+	r.warns = s.Disk.WarningPercent.Value > 0
 	r.forecast(samples, free, "That counts all programs that use this disk.", func(s sample) int64 { return -s.Disk.FreeBytes.Value })
 	return r
 }

@@ -37,7 +37,6 @@ func (r row) Open() time.Duration { return time.Since(r.since) }
 // question is what a person searches for.
 type question struct {
 	Text  string // of the search box
-	Label string // or a text in the labels of open operations, as in the links of earlier releases
 	Since string // a time, a date or an age, as for --since
 	Until string
 
@@ -47,15 +46,12 @@ type question struct {
 
 func questionOf(form url.Values) question {
 	field := func(name string) string { return strings.TrimSpace(form.Get(name)) }
-	return question{Label: field("label"), Text: field("find"), Since: field("since"), Until: field("until")}
+	return question{Text: field("find"), Since: field("since"), Until: field("until")}
 }
 
 // link returns the address of the results of the search with this id. With the id 0, it starts a search without a caller.
 func (q question) link(id int) string {
 	form := url.Values{"find": {q.Text}, "since": {q.Since}, "until": {q.Until}}
-	if q.Label != "" {
-		form.Set("label", q.Label)
-	}
 	if id != 0 {
 		form.Set("search", strconv.Itoa(id))
 	}
@@ -153,7 +149,7 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 func (s *searches) search(ctx context.Context, q question, query inboxops.Query, update func(func(*listing))) error {
 	named := slices.DeleteFunc(ops.LookByText(ctx, s.store.Operations(), q.Text), query.Excludes)
 	update(func(l *listing) { l.add(named, true) })
-	_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: cmp.Or(q.Text, q.Label), Since: query.Since, Until: query.Until}, func(p ops.Progress) {
+	_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: q.Text, Since: query.Since, Until: query.Until}, func(p ops.Progress) {
 		update(func(l *listing) {
 			l.add(p.New, false)
 			if q.Text == "" {

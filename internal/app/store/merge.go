@@ -69,7 +69,6 @@ func (t *Traffic) add(other Traffic) {
 
 func (d *Disk) merge(other Disk) {
 	d.UsedBytes += other.UsedBytes
-	d.SnapshotBytes += other.SnapshotBytes
 	d.FreeBytes = d.FreeBytes.min(other.FreeBytes)
 	d.Percent = d.Percent.max(other.Percent)
 	d.WarningPercent = d.WarningPercent.max(other.WarningPercent)

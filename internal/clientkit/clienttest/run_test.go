@@ -273,21 +273,6 @@ func TestAnotherFingerprintRunsAfterNothingWasDone(t *testing.T) {
 	}
 }
 
-func TestAServerWithoutForgetStillReleases(t *testing.T) {
-	t.Parallel()
-	network := testserver.StartProxy(t, testserver.Start(t).Addr)
-	rdb := clients["RESP3"](network.Addr)
-	defer rdb.Close()
-	c, o := hapax.New(rdb), patient(hapax.RunOptions{Fingerprint: "first card"})
-	network.Answer("forget", "-ERR wrong number of arguments for 'dedup' command\r\n")
-	_, err := c.Run(t.Context(), "k", func(_ context.Context, op *hapax.Operation) (any, error) { op.Release(); return nil, nil }, o)
-	require.NoError(t, err)
-	info, err := c.DedupInfo(t.Context(), "hapax:k")
-	require.NoError(t, err)
-	require.Equal(t, hapax.Released, info.State)
-	require.Equal(t, 24*time.Hour, info.Retain)
-}
-
 func TestRunNamesAMistakeOfItsCaller(t *testing.T) {
 	c := runClient(t)
 	_, err := c.Run(t.Context(), "<nil>", returns(1, nil), hapax.RunOptions{})

@@ -14,7 +14,7 @@ import (
 // This file follows the newer methods, which encoding/json calls since Go 1.27: it prefers MarshalJSONTo to MarshalJSON,
 // and AppendText to MarshalText. So the AppendText of an embedded *big.Rat overrides the struct's own MarshalText (E7).
 //
-// v0.9 knew only the older methods, also on Go 1.27. What it accepted stays accepted, and keeps its marks.
+// Records of v0.9 have only the marks of the older methods, also on Go 1.27. Their values stay accepted, and keep those marks.
 
 // newerMethodOf returns the newer method that writes a value. It returns none if the older rules see the same fields.
 func newerMethodOf(v reflect.Value, l *layout, p position) (newer method) {
@@ -100,7 +100,7 @@ func (in *inspection) walkOverridden(v reflect.Value, marshaler reflect.Type, p 
 }
 
 // walkKey records what a map's key loses if it has its own MarshalJSON. JSON writes a key with MarshalText, which may
-// come from an embedded field. This is so on every Go, but v0.9 has no marks for it.
+// come from an embedded field. This is so on every Go, but records of v0.9 have no marks for it.
 func (in *inspection) walkKey(v reflect.Value, l *layout, p position) {
 	if in.exact && v.Kind() == reflect.Struct && l.methodsAt(p).older == (method{jsonMarshaler, false}) {
 		in.walkOverridden(v, textMarshaler, p)
@@ -191,7 +191,7 @@ func withoutPanic(write func() ([]byte, error)) (text []byte, err error) {
 	return text, nil
 }
 
-// useKeyOfJSON puts a map's key into the paths as the JSON has it. keyText must stay as in v0.9, but it prints the
+// useKeyOfJSON puts a map's key into the paths as the JSON has it. Stored marks depend on keyText, but it prints the
 // addresses in a key that has only AppendText, and those differ in a retry.
 func useKeyOfJSON(findings []finding, key reflect.Value) {
 	if len(findings) == 0 {

@@ -69,7 +69,7 @@ func TestAnOverriddenMarshalerOfAValueIsReported(t *testing.T) {
 	require.ErrorContains(t, err, "Currency")
 }
 
-// The marks are those of v0.9, which compares them with ours during an upgrade, and after a rollback.
+// The marks are those that v0.9 has stored. A retry is compared with them.
 func TestTheMarksOfTheLastReleaseStay(t *testing.T) {
 	for i, c := range []struct {
 		value any

@@ -34,8 +34,8 @@ func dedupErase(c *command.Ctx) error {
 	return nil
 }
 
-// writeErased logs r as SET would. Nodes of earlier releases stop at a new action, and their check would take a
-// second DedupPut for a second ACCEPT. This way they apply it, and write the same audit line (I13).
+// writeErased logs r as SET would. The log has no action for ERASE, and check would take a second DedupPut for a
+// second ACCEPT. This way all nodes write the same audit line (I13).
 func writeErased(c *command.Ctx, r *claim.Record, deadlineMilli int64) error {
 	if err := refusedOutcome(c, r.Size()); err != nil {
 		return err

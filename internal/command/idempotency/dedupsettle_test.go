@@ -12,7 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-// Earlier releases can read both records, and a crash leaves both or none (I1).
+// A crash leaves both records or none (I1).
 func TestLongRetentionIsARecordAndADeadline(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -15,7 +15,7 @@ type note struct {
 	purged bool // tMilli is Status.UpToMilli. Otherwise it says nothing about the files
 }
 
-// sinceWord precedes the number of a note that is not purged. v0.4 does not understand that, so it purges.
+// sinceWord precedes the number of a note that is not purged.
 const sinceWord = "since "
 
 func hasStore(dir *datadir.Dir) bool {

@@ -45,8 +45,7 @@ func NewReceiver(o Options, disk *space.Disk, peers Peers) *Receiver {
 	return r
 }
 
-// refOf returns how the manifest names the snapshot m. Older releases must read the entry, so it says nothing about
-// result files.
+// refOf returns how the manifest names the snapshot m. The format of its entry has nothing about result files.
 func refOf(m replica.Meta, position journal.LSN) datadir.SnapshotRef {
 	ref := datadir.SnapshotRef{ID: m.ID, LastLSN: m.LSN, SizeBytes: m.SizeBytes, Checkpoint: m.Checkpoint}
 	m.Checkpoint, m.ResultBytes = false, 0

@@ -12,8 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine/mover"
 )
 
-// A node that has lost some records fetches them like a file, whose name lists them. A leader of an earlier release answers
-// that it has no such snapshot.
+// A node that has lost some records fetches them like a file, whose name lists them.
 //
 //	name:  "records/", and in base64 for each record: database, deadline, length of the key, key
 //	file:  for each record: length and value, or length 0 if the leader does not have it. Then a CRC-32 of all that

@@ -27,8 +27,8 @@ const (
 	MaxRetainMilli     = 30 * 24 * 3600e3 // 2,592,000,000
 	DefaultRetainMilli = 7 * 24 * 3600e3  // 604,800,000
 
-	// MaxAcceptedRetainMilli bounds the RETAIN of ACCEPT. Earlier releases answer BADRECORD to more than MaxRetainMilli
-	// in a record, so only the key's deadline has the rest.
+	// MaxAcceptedRetainMilli bounds the RETAIN of ACCEPT. A record with more than MaxRetainMilli is malformed,
+	// so only the key's deadline has the rest.
 	MaxAcceptedRetainMilli = 400 * 24 * 3600e3 // 34,560,000,000
 )
 

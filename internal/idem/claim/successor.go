@@ -1,7 +1,7 @@
 package claim
 
 // successorMark ends the token of a successor. Because it is part of the token, it survives renewals, failovers and
-// moves, also on nodes of earlier releases. The other 96 bits stay random. One random token in 2^32 has this ending by
+// moves. The other 96 bits stay random. One random token in 2^32 has this ending by
 // chance, which costs a retry.
 const successorMark = "\x5e\xc0\x2d\x00"
 

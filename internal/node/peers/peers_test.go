@@ -212,6 +212,23 @@ func TestAddressOfAnotherNode(t *testing.T) {
 	require.Empty(t, c.got)
 }
 
+func TestNoLinkOpensToANodeThatIsTooOld(t *testing.T) {
+	t.Parallel()
+	today := func(o *Options) {
+		self := o.Self()
+		self.KnowsGroups = true
+		o.Self = func() Hello { return self }
+	}
+	a, old := start(t, 1, "", today), start(t, 2, "", nil)
+	a.SetMembers(map[uint64]string{1: a.addr, 2: old.addr})
+	require.Contains(t, <-a.lines, "upgrade all nodes to v0.14 first")
+	require.Nil(t, (*a.members.Load())[2].entries.Load())
+
+	require.NoError(t, old.Close())
+	start(t, 2, old.addr, today)
+	a.reaches(2)
+}
+
 // A node that restarts answers before it has read its id.
 func TestStartingNodeIsNotAnotherNode(t *testing.T) {
 	t.Parallel()

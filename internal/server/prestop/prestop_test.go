@@ -72,7 +72,6 @@ func TestAStopWaitsForTheMajority(t *testing.T) {
 		rounds  int
 	}{
 		"all serve":               {func(*cluster) {}, 0},
-		"the others run v0.4":     {func(c *cluster) { c.pages["a"], c.pages["b"] = answer(200), answer(200) }, 0},
 		"one waits for its stop":  {func(c *cluster) { c.gates["a"].wanted.Add(1) }, 0},
 		"one is down":             {func(c *cluster) { delete(c.pages, "a") }, never},
 		"one has not caught up":   {func(c *cluster) { c.pages["a"] = c.gates["a"].Around(answer(503)) }, never},

@@ -10,7 +10,7 @@ import (
 
 // zstd codes the literals of each block with a Huffman table of its own. To build that table took 40% of the time to unpack
 // a block. So a packer gives many blocks the same table, and an unpacker keeps the tables that it has built. Each block still
-// describes its table, and is an ordinary zstd frame. A dictionary would save more, but v0.6 could not read such files.
+// describes its table, and is an ordinary zstd frame. A dictionary would save more, but would be one more format.
 
 const (
 	// sampleBytes is from how many literals a packer learns a table.

@@ -37,7 +37,7 @@ func randomBytes(rnd *rand.Rand, n int) []byte {
 	return b
 }
 
-// The decoder of the library is all that v0.6 has, and its encoder wrote the older files.
+// Each block is an ordinary frame for the library's decoder, and its encoder wrote the older files.
 func TestFramesAreOrdinaryZstd(t *testing.T) {
 	plain, err := zstd.NewReader(nil)
 	require.NoError(t, err)

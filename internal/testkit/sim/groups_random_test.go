@@ -20,7 +20,7 @@ type storm struct {
 	*crowd
 	most     int  // groups
 	restores bool // groups also lose all their data
-	namesAll bool // cluster-join names all groups. Otherwise it names the earlier ones, as with v0.5
+	namesAll bool // cluster-join names all groups. Otherwise it names the earlier ones
 	happened map[string]int
 
 	orders  [3]*errand

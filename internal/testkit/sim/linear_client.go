@@ -145,7 +145,7 @@ func readerAsks(commands ...[]string) (batch []operation) {
 func refused(reply string) bool {
 	word, _, _ := strings.Cut(reply, " ")
 	switch word {
-	case "-MOVED", "-CLUSTERDOWN", "-READONLY", "-MASTERDOWN", "-LOADING", "-EXECABORT", "-MISCONF", "-UPGRADING":
+	case "-MOVED", "-CLUSTERDOWN", "-READONLY", "-MASTERDOWN", "-LOADING", "-EXECABORT", "-MISCONF":
 		return true
 	}
 	return false

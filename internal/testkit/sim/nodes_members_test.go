@@ -83,7 +83,7 @@ func TestFailoverToANodeThatLoadsIsGivenUp(t *testing.T) {
 	require.Contains(t, fmt.Sprint(c.events), "This node goes on leading")
 }
 
-// A leader of v0.6 chooses its successor by the length of the log.
+// The node may begin to load after the leader has chosen it.
 func TestNodeThatLoadsDoesNotTakeOver(t *testing.T) {
 	c := newBusyCluster(t, 1)
 	leader, second, _ := c.roles()

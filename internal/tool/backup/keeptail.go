@@ -11,7 +11,7 @@ import (
 
 // tailRetention is the setting of --keep-tail. Each generation records it in a marker file, and the setting of a tail's
 // newest generation applies. So a backup without that flag, or a backup of another node, prunes the tail just as the
-// tail's own backup process would. The zero value keeps the tail of the last two generations, as older releases do.
+// tail's own backup process would. The zero value keeps the tail of the last two generations.
 type tailRetention struct {
 	generations int
 	everyMilli  int64 // the generations of one such period count as one

@@ -16,7 +16,7 @@ import (
 )
 
 // notes are what a data directory knows about its backups. The store needs none of it. They are in two files, because
-// the servers of earlier releases read the first one, and would reject a further line in it.
+// servers read the first one, and reject a further line in it.
 type notes struct {
 	last    Last
 	history history

@@ -12,8 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-// TailDir has the parts of all tails, in a backup directory and in a mirror. It is hidden, because v0.5 refuses a
-// directory with any other name that it does not know.
+// TailDir has the parts of all tails, in a backup directory and in a mirror. Its name is part of the format.
 const TailDir = ".tail"
 
 // recordID tells a record from one with the same number in another history of the log. A log gets another history when

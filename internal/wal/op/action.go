@@ -22,8 +22,7 @@ const (
 	lastAction = IdemRan
 )
 
-// ReconcilerPeer begins the peer of a Note if a reconciler has settled the claim. A new Action would
-// stop older releases. This way their nodes write the same audit line, and their tools verify it.
+// ReconcilerPeer begins the peer of a Note if a reconciler has settled the claim. So the log needs no Action for that.
 const ReconcilerPeer = "reconciler@"
 
 // actions are the names in dumps and audit lines.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The bytes are frozen. They are the removal of a library, so that older releases accept them.
+// The bytes are frozen. They are the removal of a library.
 func TestNoteOfAnotherCommand(t *testing.T) {
 	t.Parallel()
 	note := Op{Code: Note, Action: OtherCommand, Command: "del", Key: []byte("ann"), Value: []byte("p:1")}

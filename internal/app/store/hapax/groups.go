@@ -28,7 +28,7 @@ type groupWatch struct {
 
 	enabled     atomic.Bool  // INFO has shown cluster_enabled
 	incarnation atomic.Value // of the server that has last answered INFO
-	refused     atomic.Bool  // that server is too old for CLUSTER GROUPS, or the user may not run it
+	refused     atomic.Bool  // that server has no groups, or the user may not run CLUSTER GROUPS
 	blind       atomic.Bool  // there are several groups, but the user may not ask about them
 }
 

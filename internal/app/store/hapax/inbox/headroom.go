@@ -22,7 +22,7 @@ import (
 func (s *Store) checkServer(ctx context.Context, route string) error {
 	switch err := s.client.DedupErase(ctx, keyOf(route)+"none"); {
 	case errors.Is(err, hapax.ErrTooOld), errors.Is(err, hapax.ErrNoCommand):
-		return fmt.Errorf("%w, because it is not a Hapax server, or is v0.3 or older. Upgrade the server first", inbox.ErrUnfit)
+		return fmt.Errorf("%w, because it is not a Hapax server, or is too old. Upgrade the server first", inbox.ErrUnfit)
 	case err != nil && !errors.Is(err, hapax.ErrNoRecord):
 		return err
 	}

@@ -31,7 +31,7 @@ func split(data []byte) (parts []any) {
 var escapeSpaces = strings.NewReplacer("%", "%25", " ", "%20")
 
 // labelOf returns the label of an event's first record, from which lists are made. Its first word has the URL, if that
-// fits. Earlier releases wrote no URL, and ignore that word.
+// fits. Earlier releases wrote no URL.
 func labelOf(s inbox.Summary) string {
 	const maxLabelBytes = 512
 	rest := fmt.Sprintf(" %d %s %s %s", s.BodyBytes, s.Order, url.QueryEscape(s.Type), s.SenderID)

@@ -21,7 +21,7 @@ const (
 	maxGroupedBytes = 32 << 10
 	// groupLimit is the timeout of a group. It is short, so that its events still have time for a second try, each alone.
 	groupLimit = operation.DefaultTimeout / 5
-	// groupWait is far below deadlock_timeout. v0.8 locks lines in any order, and the group must then give way to its turn.
+	// groupWait is far below deadlock_timeout. A group that waits for one line must soon free its others.
 	groupWait = 100 * time.Millisecond
 )
 

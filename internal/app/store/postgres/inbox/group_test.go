@@ -302,7 +302,7 @@ func idsInOtherOrders(s *scene) { s.meet(s.inserting("b"), "a", "b", "c") }
 
 func linesInOtherOrders(s *scene) { s.meet(s.locking("y"), "a:x", "b:y", "c:z") }
 
-// Only the event of a locked line waits for it (E6). The group frees its other lines, which a turn of v0.8 may want next.
+// Only the event of a locked line waits for it (E6). The group frees its other lines, which a turn may want next.
 func aLockedLine(s *scene) {
 	g, blocker := s.gateway(), s.locking("y")
 	g.groupWait = groupWait

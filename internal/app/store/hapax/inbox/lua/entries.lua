@@ -6,15 +6,11 @@ local function firstOfLine(id)
 end
 
 local function entry(id, state, received)
-  local due, queue
-  if state == 'waiting' then
-    due, queue = dueOf(id)
-    queue = queue or call('HGET', route .. 'queues', id) or 'new'
-  end
+  local due = state == 'waiting' and dueOf(id)
   local run = state == 'waiting' and call('HGET', route .. 'running', id)
   return {
     id, state, digits(received), call('HGET', route .. 'progress', id) or '', digits(due or 0), run and string.match(run, ' (%d+)') or '',
-    state == 'waiting' and firstOfLine(id) or '', state ~= 'delivered' and call('HGET', route .. 'labels', digits(received)) or '', queue or '',
+    state == 'waiting' and firstOfLine(id) or '', state ~= 'delivered' and call('HGET', route .. 'labels', digits(received)) or '',
   }
 end
 

@@ -1,6 +1,6 @@
 -- ARGV: a state, and the cursor. The reply is the next cursor or 0, and how many events have no records. Other clients
 -- wait while a record is read from disk, so a step copies only a few.
--- A gateway of an earlier release leaves the label when it delivers or drops an event.
+-- Gateways of earlier releases have left the labels of delivered and dropped events.
 if call('EXISTS', route .. 'waiting', route .. 'dead') == 0 then call('DEL', route .. 'labels') end
 local old = call('ZRANGEBYSCORE', route .. ARGV[1], '(' .. ARGV[2], digits(now - 15 * 86400000000), 'WITHSCORES', 'LIMIT', 0, 100)
 local cursor, lost, copies = 0, 0, 0
