@@ -40,7 +40,7 @@ func testInboxRows(t *testing.T) {
 	rows := r.report.Groups[0].Rows
 	metrics := []string{metricKept, metricKept, metricCPU, metricP50}
 	if postgresBin() != "" {
-		metrics = append(metrics, metricKept, metricCPU, metricKept)
+		metrics = append(metrics, metricKept, metricCPU)
 	}
 	for i, metric := range metrics {
 		if len(rows[i].Metrics[metric].All) == 0 {

@@ -60,14 +60,12 @@ func inboxRows(o options) []measurement {
 	alsoWider := func(b *inboxRun) ([][]figures, error) {
 		return b.besideSynchronous(true, nil, []string{"--concurrency=64"})
 	}
-	withMarks := func(b *inboxRun) ([][]figures, error) { b.upgradeMarks = true; return delivered(b) }
 	return []measurement{
 		rows(accepted, "accepted, service down"),
 		rows(alsoWider, "accepted and delivered", "accepted and delivered, 64 at once"),
 		rows((*inboxRun).delay, "from the 200 to the delivery"),
 		rows(onPostgres(accepted), "PostgreSQL: accepted, service down"),
 		rows(onPostgres(delivered), "PostgreSQL: accepted and delivered"),
-		rows(onPostgres(withMarks), "PostgreSQL: accepted and delivered, with marks"),
 	}
 }
 
@@ -76,7 +74,6 @@ type inboxRun struct {
 	options
 	program       string
 	onPostgres    bool
-	upgradeMarks  bool
 	store         string                 // the URL of a server; "": none
 	flags         []string               // more of them for the gateway
 	databases     map[*process]*postgres // by their gateway
@@ -122,7 +119,7 @@ func (b *inboxRun) start(inbox, serviceUp bool, flags ...string) (*process, erro
 	}
 	line := []string{b.program, "gateway", "--listen", "ADDRESS", store, "--upstream", upstream, "--webhook", "github", "--secret-file", "secret"}
 	if inbox {
-		line = append(line, "--inbox", fmt.Sprint("--upgrade-marks=", b.upgradeMarks))
+		line = append(line, "--inbox")
 	}
 	p, err := startProxyIn(dir, slices.Concat(line, b.flags, flags)...)
 	if db != nil {

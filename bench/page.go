@@ -150,7 +150,6 @@ var pageTables = []pageTable{
 		{groupInbox, "accepted and delivered", "accepted and delivered"},
 		{groupInbox, "accepted and delivered, 64 at once", "the same with `concurrency: 64`"},
 		{groupInbox, "PostgreSQL: accepted and delivered", "accepted and delivered, on PostgreSQL"},
-		{groupInbox, "PostgreSQL: accepted and delivered, with marks", "the same with `upgrade-marks`"},
 		{groupInbox, "from the 200 to the delivery", "from the 200 to the delivery"},
 	}},
 }

@@ -17,8 +17,7 @@ var sizeRows = []pageRow{
 	{groupSizes, "run", "`run` of a client library, with a UUID as its key"},
 	{groupSizes, "gateway", "a request through the gateway or the middleware"},
 	{groupSizes, "plain DEDUP", "`DEDUP` without options or a result, with a key of 74 bytes"},
-	{groupSizes, "event without marks", "a delivered event of the inbox"},
-	{groupSizes, "event with marks", "the same with `upgrade-marks`, the default with `--store`"},
+	{groupSizes, "event", "a delivered event of the inbox"},
 }
 
 func sizeMeasurements(o options) (all []measurement) {
@@ -26,9 +25,7 @@ func sizeMeasurements(o options) (all []measurement) {
 		return func(p *process) (int, error) { return o.keys, p.store(u, 0, o.keys) }
 	}
 	for i, fill := range []func(*process) (records int, err error){
-		stores(idemUse), stores(runUse), stores(gatewayUse), stores(plainUse),
-		func(p *process) (int, error) { return o.deliverTo(p, false) },
-		func(p *process) (int, error) { return o.deliverTo(p, true) },
+		stores(idemUse), stores(runUse), stores(gatewayUse), stores(plainUse), o.deliverTo,
 	} {
 		all = append(all, measurement{[]row{{name: sizeRows[i].name}}, func(c contender) ([][]figures, error) {
 			f, err := weighAtRest(c, fill)
@@ -69,9 +66,9 @@ func (p *process) usedBytesOfOneKey() (float64, error) {
 }
 
 // deliverTo sends events through a real gateway, whose store is p. That is slow, so they are a twentieth of o.keys.
-func (o options) deliverTo(p *process, upgradeMarks bool) (events int, err error) {
+func (o options) deliverTo(p *process) (events int, err error) {
 	b := &inboxRun{options: o, program: filepath.Join(filepath.Dir(p.binary), "hapax"),
-		flags: []string{"--service=shop"}, upgradeMarks: upgradeMarks, store: "redis://" + p.addr()}
+		flags: []string{"--service=shop"}, store: "redis://" + p.addr()}
 	b.service = httptest.NewServer(http.HandlerFunc(b.serve))
 	defer b.service.Close()
 	gateway, err := b.start(true, true)

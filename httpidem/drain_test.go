@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -32,7 +31,7 @@ func (u *unreachable) Complete(ctx context.Context, q *operation.Request, own op
 func TestDrainWaitsForAnUnstoredResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &unreachable{Store: new(operation.Memory)}
-		b := &backend{mode: operation.Lease, records: store, store: func(compat.HTTP) operation.Store { return store }}
+		b := &backend{mode: operation.Lease, records: store, store: store}
 		require.ErrorContains(t, Drain(t.Context(), b), "no middleware uses this backend")
 		runs, id := 0, ""
 		pay := func() http.Handler {

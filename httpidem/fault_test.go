@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -36,11 +35,11 @@ type faulty struct {
 }
 
 func newFaulty(b Backend) *faulty {
-	return &faulty{Store: b.parts().store(compat.HTTP{}), mode: b.parts().mode}
+	return &faulty{Store: b.parts().store, mode: b.parts().mode}
 }
 
 func (f *faulty) parts() *backend {
-	return &backend{mode: f.mode, records: f, store: func(compat.HTTP) operation.Store { return f }}
+	return &backend{mode: f.mode, records: f, store: f}
 }
 
 func (f *faulty) Claim(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {

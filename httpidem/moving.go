@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -22,10 +21,9 @@ func Moving(from, to Backend) Backend {
 	older, newer := from.parts(), to.parts()
 	b := &backend{
 		mode: newer.mode, records: [...]any{older.mode, older.records, newer.mode, newer.records}, server: cmp.Or(newer.server, older.server),
-		store: func(h compat.HTTP) operation.Store {
-			old := operation.Side{Store: older.store(h), Mode: older.mode, AnyRetention: older.anyRetention}
-			return operation.Moving(old, operation.Side{Store: newer.store(h), Mode: newer.mode})
-		},
+		store: operation.Moving(
+			operation.Side{Store: older.store, Mode: older.mode, AnyRetention: older.anyRetention},
+			operation.Side{Store: newer.store, Mode: newer.mode}),
 		check: func(c *Config) error { return errors.Join(older.usable(c), newer.usable(c)) },
 	}
 	if older.mode == operation.Lease { // so that Config.Reconcile stays allowed, as it is with the old backend alone

@@ -110,3 +110,50 @@ func TestOlderFingerprintOpensNoNewRecord(t *testing.T) {
 		}
 	}
 }
+
+// A claim of the first release has no fingerprint, and nothing reads the key that binds it to its request. So another
+// request with that key waits like a retry, and gets the key only if the first has done nothing.
+func TestAnotherRequestMeetsAClaimOfTheFirstRelease(t *testing.T) {
+	t.Parallel()
+	c := connect(t, testserver.Start(t).Addr)
+	h, _ := wrapIn(t, Lease(c), Config{}, says(200, "new"))
+	old := olderRequests["query"]
+	for key, done := range map[string]bool{"done": true, "released": false} {
+		end := beginAsFirstRelease(t, c, "lease", key, old.fingerprint)
+		wantProblem(t, httpop.InProgress, send(h, post(key, "another")))
+		if end(done); done {
+			wantProblem(t, httpop.KeyReused, send(h, post(key, "another")))
+			continue
+		}
+		wantReply(t, send(h, post(key, "another")), 200, "new", false)
+		wantProblem(t, httpop.KeyReused, send(h, withoutToken(key, old.query, old.body)))
+	}
+}
+
+// v0.2 has today's fingerprints, and tells its records from those of v0.1 by an odd retention.
+func TestOlderFingerprintOpensNoRecordOfTheSecondRelease(t *testing.T) {
+	t.Parallel()
+	c, ctx := connect(t, testserver.Start(t).Addr), t.Context()
+	old, record := olderRequests["query"], digest.RecordKey(defaultKeyPrefix, digest.Operation{Key: "k"}.ID())
+	claim, err := c.DedupClaim(ctx, record, time.Hour, time.Hour+time.Millisecond)
+	require.NoError(t, err)
+	response := (&stored.Response{Status: 200, Body: []byte("old")}).Encode()
+	require.NoError(t, c.Redis().Set(ctx, fmt.Sprint(record, ":", claim.Fence), old.fingerprint+string(response), time.Hour).Err())
+	require.NoError(t, c.DedupAccept(ctx, record, claim.Token))
+	h, _ := wrapIn(t, Lease(c), Config{}, says(200, "new"))
+	wantReply(t, send(h, withoutToken("k", "a=1", old.body)), 200, "old", true)
+	wantProblem(t, httpop.KeyReused, send(h, withoutToken("k", old.query, old.body)))
+}
+
+// Each fingerprint calls Route once.
+func TestAMultipartBodyIsHashedOnce(t *testing.T) {
+	t.Parallel()
+	c := connect(t, testserver.Start(t).Addr)
+	for mode, backend := range modes {
+		calls := 0
+		h, _ := wrapIn(t, backend(c), Config{Route: func(*http.Request) string { calls++; return "" }}, says(200, "new"))
+		wantReply(t, send(h, withoutToken(mode, "a=1", form)), 200, "new", false)
+		wantReply(t, send(h, withoutToken(mode, "a=1", form)), 200, "new", true)
+		require.Equal(t, 2, calls, mode)
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
 	"github.com/hapaxkv/hapax/internal/sqltable"
@@ -81,7 +80,7 @@ func (s *SQL) backend(mode operation.Mode) Backend {
 	schema, _ := s.Schema() // it has the table's name
 	return &backend{
 		mode: mode, records: [...]any{s.db, strings.Join(schema, "")}, anyRetention: true,
-		store: func(compat.HTTP) operation.Store { return sqlStore{s.table, s.err} },
+		store: sqlStore{s.table, s.err},
 	}
 }
 

@@ -59,7 +59,6 @@ gateway:
   autoscaled: false # leaves the number of gateways to your HorizontalPodAutoscaler
   # The file of hapax gateway --config, without listen and admin. A change restarts the gateways one by one.
   config:
-    # upgrade-marks: false # saves records in a new store. For an older store, see docs/operating/upgrading.md
     routes: []
     # - upstream: http://shop:3000
     #   path: /webhooks/stripe

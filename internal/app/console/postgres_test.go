@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/store/open"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -25,7 +24,7 @@ func TestConsoleOnPostgres(t *testing.T) {
 	v.withTimeout = func(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
-	records := v.store.Records(compat.HTTP{}, operation.Hold)
+	records := v.store.Records(operation.Hold)
 	q := &operation.Request{Key: "order:7", Label: "the seventh order", Terms: operation.Terms{Mode: operation.Hold, Retention: time.Hour}}
 	_, err = records.Claim(t.Context(), q, operation.Attempt{ID: operation.NewID()}) // without a lease, its outcome is unknown at once
 	require.NoError(t, err)

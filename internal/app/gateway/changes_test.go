@@ -127,11 +127,11 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		t.Run(c.setting, func(t *testing.T) {
 			t.Parallel()
 			s := newService(t, nil)
-			g := start(t, s, "upgrade-marks: false\n"+oneRoute(c.before))
+			g := start(t, s, oneRoute(c.before))
 			require.Equal(t, 2, c.send(g).status/100)
 			until(t, func() bool { return s.runs.Load() == 1 })
 
-			reason := g.confirm(s, "upgrade-marks: false\n"+oneRoute(c.after))
+			reason := g.confirm(s, oneRoute(c.after))
 			require.True(t, strings.HasPrefix(reason, "a change of the routes "+c.warning+": "), reason)
 			require.Regexp(t, "(?m)^\\| [^|]*`"+c.setting+"`[^|]*\\| "+c.manual+`( \||[.,])`, details)
 

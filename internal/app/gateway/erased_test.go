@@ -40,9 +40,7 @@ func TestAnErasedOperationDoesNotRunAgain(t *testing.T) {
 		g.do("POST /pay", "{}", c.headers...).is(t, 201, "run 1")
 		rdb := redis.NewClient(&redis.Options{Addr: store.Addr})
 		for _, key := range rdb.Keys(t.Context(), "*}").Val() {
-			if info, _ := hapax.New(rdb).DedupInfo(t.Context(), key); !strings.HasPrefix(info.Label, "upgrade mark") {
-				require.NoError(t, hapax.New(rdb).DedupErase(t.Context(), key))
-			}
+			require.NoError(t, hapax.New(rdb).DedupErase(t.Context(), key))
 		}
 		require.NoError(t, rdb.Close())
 		require.NotContains(t, g.do("POST /pay", "{}", c.headers...).is(t, c.status, c.text).body, "run 1", c.route)

@@ -36,6 +36,7 @@ type fleet struct {
 	blue, green *service // two deployments of one service
 	upstream    *service // of the next gateway or reload
 	options     redis.Options
+	hook        redis.Hook // of the next gateway, or nil
 	rdb         *redis.Client
 	store       store.Store // as an operator has it
 	secretDir   string
@@ -98,6 +99,9 @@ func (f *fleet) start(routes ...string) *running { return f.startFile(fileOf(rou
 
 func (f *fleet) startFile(file string) *running {
 	g, front := newGateway(f.T, new(f.options), f.upstream.URL, file), testserver.NewPipes()
+	if f.hook != nil {
+		g.store.Redis().AddHook(f.hook)
+	}
 	for _, warning := range g.config.Warnings { // as the command does
 		g.log.Warn(warning)
 	}

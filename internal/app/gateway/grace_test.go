@@ -14,7 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -97,8 +96,7 @@ func (l *claimLog) answerFor(d time.Duration, reply operation.Reply, err error) 
 }
 
 func wrapStore(rt *route, wrap func(operation.Store) operation.Store) {
-	store := rt.service.Store
-	rt.service.Store = func(h compat.HTTP) operation.Store { return wrap(store(h)) }
+	rt.service.Store = wrap(rt.service.Store)
 }
 
 // startAbandoning runs a gateway in a bubble, on a store that is abandoning.

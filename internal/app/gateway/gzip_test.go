@@ -14,7 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -88,10 +87,7 @@ func startWatched(t *testing.T, store *testserver.Server, s *service, file strin
 	g := newGateway(t, &redis.Options{Addr: store.Addr, ReadTimeout: patience, DialTimeout: patience}, s.URL, file)
 	var once sync.Once
 	if service := &g.firstRoute().service; between != nil {
-		inner := service.Store
-		service.Store = func(h compat.HTTP) operation.Store {
-			return afterConflict{inner(h), func(key string) { once.Do(func() { between(key) }) }}
-		}
+		service.Store = afterConflict{service.Store, func(key string) { once.Do(func() { between(key) }) }}
 	}
 	g.runPatiently()
 	return g

@@ -60,7 +60,7 @@ func storeTimeFor(bodyBytes int, usual time.Duration) time.Duration {
 // older key cannot find such an event, because an event has no operation record while it waits in the inbox.
 func (x *exchange) add(ctx context.Context, e *inbox.Event) (known inbox.State, err error) {
 	store, name := x.g.inboxes, x.route.inbox.Name()
-	if x.event.KeyOfV07 != "" {
+	if x.event.KeyOfV07 != "" && x.claim.Older.ID != "" {
 		switch _, _, err := store.Get(ctx, name, x.claim.Older.ID); {
 		case err == nil:
 			e.ID, e.Key, e.OlderKey = x.claim.Older.ID, x.event.KeyOfV07, ""

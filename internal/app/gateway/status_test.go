@@ -14,7 +14,6 @@ import (
 
 	"github.com/hapaxkv/hapax/httpidem"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -96,7 +95,7 @@ func TestTheStatusOfEachEnding(t *testing.T) {
 func TestTheStatusAfterALeaseHasExpired(t *testing.T) {
 	t.Parallel()
 	g := start(t, newService(t, nil), oneRoute(withStatus+", mode: lease"))
-	q := g.firstRoute().service.Operation(digest.Operation{Caller: "ann", Key: "k"}.ID(), compat.HTTP{})
+	q := g.firstRoute().service.Operation(digest.Operation{Caller: "ann", Key: "k"}.ID())
 	q.Lease, q.Fingerprint = time.Millisecond, "f"
 	_, err := q.Store.Claim(t.Context(), q, operation.Attempt{ID: "of-a-dead-gateway"})
 	require.NoError(t, err)
@@ -105,18 +104,18 @@ func TestTheStatusAfterALeaseHasExpired(t *testing.T) {
 
 func TestAStatusFindsTheRecordOfARetry(t *testing.T) {
 	t.Parallel()
-	g := start(t, newService(t, func(w http.ResponseWriter, r *http.Request) {
+	g := startOn(t, newUsedStore(t), newService(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/pay/old" {
 			http.Redirect(w, r, "/pay", http.StatusTemporaryRedirect)
 		} else {
 			w.WriteHeader(http.StatusCreated)
 		}
-	}), oneRoute(withStatus+", profile: stripe"))
+	}).URL, oneRoute(withStatus+", profile: stripe"))
 
 	g.pay("k", asAnn, "Stripe-Account: a").is(t, 201, "")
 	g.statusOf("k", "Stripe-Account: a").is(t, 200, created)
 	g.statusOf("k", "Stripe-Account: b").is(t, 404, "no_record")
-	g.statusOf("k").is(t, 404, "no_record") // an upgrade mark is no record
+	g.statusOf("k").is(t, 404, "no_record")
 
 	g.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	g.do("POST /pay/old", "amount=1", asAnn, "Idempotency-Key: moved").is(t, 307, "")

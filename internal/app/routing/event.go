@@ -47,7 +47,7 @@ type Endpoint struct {
 // EventName has the parts of the id and the label of an event's operation.
 type EventName struct {
 	Caller string
-	Key    string // it differs from every key of v0.3, where an upgrade mark may be
+	Key    string // it differs from every key of v0.3, so that its id is never an older one
 	Digest string // of the URL, because a label is short and a query can hold a secret
 }
 

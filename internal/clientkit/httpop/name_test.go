@@ -26,8 +26,7 @@ func fingerprintOf(t *testing.T, c Naming, method, target, body string, header .
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Add(header[i], header[i+1])
 	}
-	fingerprint, _ := c.fingerprint(r, []byte(body))
-	return fingerprint
+	return c.fingerprint(r, []byte(body))
 }
 
 // by8 puts the length before s, and count encodes a number, both as docs/internals/format/operation.md describes.
@@ -99,7 +98,7 @@ func TestFingerprintTellsRequestsApart(t *testing.T) {
 func TestPathChangedOutside(t *testing.T) {
 	c := Naming{}
 	var got string
-	inner := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got, _ = c.fingerprint(r, nil) })
+	inner := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = c.fingerprint(r, nil) })
 	http.StripPrefix("/eur", inner).ServeHTTP(nil, httptest.NewRequest("POST", "/eur/pay?a", nil))
 	assert.Equal(t, hexOf(by8("hapax-httpidem-fingerprint-v1"), by8("POST"), by8(""), by8("/pay"),
 		by8("sent"), by8("/eur/pay"), by8("sorted"), count(1), by8("a"), count(1), by8(""),

@@ -37,7 +37,7 @@ func (c *Claim) followRedirect() (followed bool, err error) {
 			return false, err
 		}
 		s, err := stored.Decode(got.Result)
-		if err != nil { // also if the store is too old to be asked, or the user may not ask
+		if err != nil { // also if the user may not ask
 			break
 		}
 		target := redirectTarget(c.Request, s.Status, s.Header)

@@ -18,7 +18,7 @@ func (rt *Route) ClaimOf(r *http.Request, e *webhook.Event) httpop.Claim {
 	c := httpop.Claim{
 		Service: rt.Operations, Name: rt.Operations.NameOf(r, caller, name.Key, nil), Request: r, Label: start + e.Key + " " + r.URL.EscapedPath(),
 	}
-	if older := rt.OlderKeyOf(r, e); older != "" {
+	if older := rt.OlderKeyOf(r, e); older != "" && rt.Operations.MayHaveOlderIDs() {
 		c.Older.ID = digest.Operation{Caller: caller, Key: older}.ID()
 	}
 	if rt.IDScope == routing.PerEndpoint {
@@ -42,8 +42,8 @@ func (rt *Route) nameOf(r *http.Request, e *webhook.Event) routing.EventName {
 
 func labelStart(n routing.EventName) string { return n.Caller + " " + n.Digest + " " }
 
-// isOfEndpoint reports whether a record's label begins with this route and URL. An empty label matches too, because an
-// older server keeps none.
+// isOfEndpoint reports whether a record's label begins with this route and URL. An empty label matches too, because a
+// server of v0.2 stored none.
 func isOfEndpoint(label, start string) bool { return label == "" || strings.HasPrefix(label, start) }
 
 // IsLabelOf reports whether the record with this label was made at the URL of r.

@@ -31,7 +31,7 @@ func TestAnEventRunsOnceInItsScope(t *testing.T) {
 
 func TestAnEventFindsTheRecordOfV03(t *testing.T) {
 	e := webhook.Event{Key: "1", OlderKey: "1 of v0.3"}
-	for _, hasLabel := range []bool{true, false} { // an older server keeps none
+	for _, hasLabel := range []bool{true, false} { // a server of v0.2 stored none
 		elsewhere := map[bool]Kind{true: Answered, false: Replayed}[hasLabel]
 		forEach(t, map[string]Kind{github: elsewhere, github + ", id-scope: route": Replayed}, func(g *gateway, elsewhere Kind) {
 			older := g.newEvent("/a", webhook.Event{Key: e.Key})

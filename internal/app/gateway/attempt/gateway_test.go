@@ -24,7 +24,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -84,7 +83,7 @@ func newGateway(t *testing.T, c *settings.Route, store *fakeStore, s *service) *
 	g.buffers.SetMax(budgetBytes)
 	g.writes.SetMax(budgetBytes)
 	operations := &httpop.Service{
-		Runner: &g.runner, Prefix: c.Prefix, NoBodies: !c.StoreBody, Store: func(compat.HTTP) operation.Store { return store },
+		Runner: &g.runner, Prefix: c.Prefix, NoBodies: !c.StoreBody, Store: store,
 		Naming: httpop.Naming{Profile: cmp.Or(c.Profile, httpop.IETF)},
 		Terms:  operation.Terms{Mode: operation.Mode(c.Mode), Lease: c.Lease, Retention: c.Retention, Wait: c.Wait},
 	}

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
@@ -52,7 +51,7 @@ func (m *Manager) isolate(source string, c *httpop.Claim, err error) (isolated b
 			break
 		}
 		if _, known := m.downGroups.LoadOrStore(group, true); !known {
-			go m.awaitGroup(group, c.Operation(id, compat.HTTP{}))
+			go m.awaitGroup(group, c.Operation(id))
 		}
 	}
 	return isolated || operation.KindOf(err) == operation.NoReply

@@ -14,7 +14,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -100,7 +99,7 @@ func TestAnEventThatAnEarlierReleaseHasRunIsADuplicateUntilItIsReplayed(t *testi
 		g := f.start(hooks("/"))
 		rt, e := g.eventFor("/", "e")
 		claim := g.claimOf(rt, e)
-		claim.ID, claim.Older = claim.Older.ID, compat.Older{}
+		claim.ID, claim.Older = claim.Older.ID, httpop.Older{}
 		op, _ := claim.Begin()
 		_, err := op.End(operation.Finished, (&stored.Response{Status: http.StatusOK}).Encode())
 		require.NoError(f, err)

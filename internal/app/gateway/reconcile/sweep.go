@@ -12,7 +12,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 	"github.com/hapaxkv/hapax/internal/app/store"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -192,7 +191,7 @@ func (s *Sweeper) ask(ctx context.Context, q store.Unknown, c *crew) error {
 	turn := q.Key + ":asked:" + strconv.FormatInt(q.Fence, 10)
 	mine, err := s.store.Lock(ctx, turn, turnTime)
 	if mine {
-		request := rc.Operations.Operation(id, compat.HTTP{})
+		request := rc.Operations.Operation(id)
 		request.Reconcile = func(ctx context.Context, seen operation.Record) operation.Verdict {
 			return rc.verdict(ctx, id, seen)
 		}

@@ -12,7 +12,7 @@ const (
 // the gateway stores keys of its own.
 const leastStoreBytes = 128 << 10
 
-// warnOfTinyStore finds a size whose unit was forgotten. It is only a warning, because earlier releases start with it.
+// warnOfTinyStore finds a size whose unit was forgotten. It is only a warning, because the gateway works with such a size.
 func (g *Gateway) warnOfTinyStore(top *section) {
 	if g.input.OwnStore && g.MaxStoreBytes < leastStoreBytes {
 		top.warn("max-store-memory", "is only %d bytes, so the store is full at once and new requests get 503. "+

@@ -28,6 +28,10 @@ type memory struct {
 	beforeSwap    func()
 	downKey       string // its group does not answer
 	writes        int
+
+	records      string // the prefix that has some
+	searchErr    error
+	beforeSearch func()
 }
 
 func newMemory() *memory { return &memory{values: map[string][]byte{}} }
@@ -57,7 +61,18 @@ func (m *memory) Swap(_ context.Context, key string, old, value []byte) (bool, e
 
 func (m *memory) Old() store.Values { return m.old }
 
-func (*memory) MayHaveRecords(context.Context, string) bool { return false }
+func (m *memory) MayHaveRecords(ctx context.Context, prefix string) bool {
+	found, err := m.HasRecords(ctx, prefix)
+	return found || err != nil
+}
+
+func (m *memory) HasRecords(_ context.Context, prefix string) (bool, error) {
+	if other := m.beforeSearch; other != nil {
+		m.beforeSearch = nil
+		other()
+	}
+	return m.records != "" && (prefix == store.AnyPrefix || prefix == m.records), m.searchErr
+}
 
 func (*memory) MayHaveUnknown(context.Context, string, time.Time) bool { return false }
 

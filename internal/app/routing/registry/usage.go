@@ -12,7 +12,7 @@ import (
 // maxGateways bounds the ids that crashed gateways leave in an entry while others keep it alive.
 const maxGateways = 1000
 
-// usage is the part of an entry that v0.5 does not know. Such a gateway removes it from all entries when it writes.
+// usage says which routes of an entry can have records. An entry that v0.5 has stored lacks it.
 type usage struct {
 	Rank       int64        `json:"rank,omitempty"`     // the entry that was deployed later has the higher one. 0 if that is unknown
 	Gateways   []string     `json:"gateways,omitempty"` // the ids of those that have not noted their requests yet
@@ -29,7 +29,7 @@ func (r *routeUsage) keepUntil(deadlineMilli int64) {
 	r.RecordsUntilMilli = max(r.RecordsUntilMilli, deadlineMilli)
 }
 
-// assumeWorst makes up for the notes that are missing in e, because of a gateway of v0.5 or a crash.
+// assumeWorst makes up for the notes that are missing in e, because v0.5 has stored it, or after a crash.
 func (d *document) assumeWorst(e *entry) {
 	u := &e.Usage
 	switch {
@@ -70,7 +70,7 @@ func (e *entry) signIn(gateway string, s service, rank int64) {
 // rankOf returns the rank for a gateway that begins to use the routes of s. A gateway that joins or replaces others
 // with these routes is no new deployment, so it gets their rank.
 func (d *document) rankOf(s service) int64 {
-	highest := d.nowMilli // the order then holds also while a gateway of v0.5 removes the other ranks
+	highest := d.nowMilli // the order then holds also after the other entries have lost their ranks
 	for _, e := range d.Entries {
 		if d.runs(e) && e.Usage.Rank > 0 && sameRoutes(e.Routes, s.routes) {
 			return e.Usage.Rank

@@ -8,7 +8,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
@@ -41,7 +40,7 @@ func TestRenewalsAvoidDeadConnections(t *testing.T) {
 	var firewall testserver.Firewall
 	s := opened(t, "redis", testserver.StartPaced(t).Addr)
 	s.rdb.(*redis.ClusterClient).OnNewNode(func(node *redis.Client) { node.AddHook(throughFirewall{&firewall}) })
-	q := &operation.Request{Store: s.Records(compat.HTTP{}, operation.Hold), Key: "k"}
+	q := &operation.Request{Store: s.Records(operation.Hold), Key: "k"}
 	storetest.RunDeadConnections(t, q, &firewall, func() (giveBack func() error) {
 		node, err := leader.Of(t.Context(), s.rdb, q.Key)
 		require.NoError(t, err)

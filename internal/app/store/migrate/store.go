@@ -16,7 +16,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -42,9 +41,9 @@ func inOld(err error) error {
 	return nil
 }
 
-func (m migration) Records(h compat.HTTP, mode operation.Mode) operation.Store {
-	old := operation.Side{Store: m.old.Records(h, mode), Mode: mode, AnyRetention: true}
-	return operation.Moving(old, operation.Side{Store: m.Store.Records(h, mode), Mode: mode})
+func (m migration) Records(mode operation.Mode) operation.Store {
+	old := operation.Side{Store: m.old.Records(mode), Mode: mode, AnyRetention: true}
+	return operation.Moving(old, operation.Side{Store: m.Store.Records(mode), Mode: mode})
 }
 
 func (m migration) Operations() ops.Store {

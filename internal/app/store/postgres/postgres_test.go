@@ -24,7 +24,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/store"
 	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 	"github.com/hapaxkv/hapax/internal/app/store/migrate"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -127,7 +126,7 @@ func keyOf(name string) string { return fmt.Sprintf("shop:{%x}", sha256.Sum256([
 
 func request(in store.Store, mode operation.Mode, name string) *operation.Request {
 	return &operation.Request{
-		Store: in.Records(compat.HTTP{}, mode), Key: keyOf(name), Fingerprint: "f", Label: "ann POST /pay " + name,
+		Store: in.Records(mode), Key: keyOf(name), Fingerprint: "f", Label: "ann POST /pay " + name,
 		Terms: operation.Terms{Mode: mode, Lease: time.Hour, Retention: 24 * time.Hour, Timeout: time.Minute},
 	}
 }

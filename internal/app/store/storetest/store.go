@@ -9,7 +9,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -58,7 +57,7 @@ func unknownOutcome(t *testing.T, s store.Store) {
 	var runner operation.Runner
 	begin := func(want operation.Outcome) *operation.Operation {
 		op := runner.Begin(ctx, &operation.Request{
-			Store: s.Records(compat.HTTP{}, operation.Hold), Key: key, Fingerprint: "f", Label: "acct_17 POST /pay order-1",
+			Store: s.Records(operation.Hold), Key: key, Fingerprint: "f", Label: "acct_17 POST /pay order-1",
 			Terms: operation.Terms{Mode: operation.Hold, Lease: time.Hour, Retention: 24 * time.Hour, Timeout: time.Minute},
 		})
 		require.Equal(t, want, op.Outcome, op.Err)
@@ -74,6 +73,7 @@ func unknownOutcome(t *testing.T, s store.Store) {
 		return status.Open.Unknown == store.Known(1) && status.Open.UnknownTTLMilli.Value > 0
 	}, 2*time.Minute, 10*time.Millisecond)
 	evidence := store.Evidence{Store: s}
+	require.True(t, evidence.MayHaveRecords(ctx, store.AnyPrefix))
 	for prefix, want := range map[string]bool{"shop:": true, "sho": false} {
 		require.Equal(t, want, evidence.MayHaveRecords(ctx, prefix), prefix)
 		require.Equal(t, want, evidence.MayHaveUnknown(ctx, prefix, time.Now().Add(time.Hour)), prefix)
