@@ -44,8 +44,8 @@ func TestGatewaysWhileOneGroupIsDown(t *testing.T) {
 	const sent = 100
 	s.send("/hook", "during", sent, http.StatusOK)
 	late := harness.StartGateway(t, args...)
-	// An event also needs the record under its id of v0.3, so about 9 of 16 need only the group that is up.
-	harness.WaitFor(t, func() bool { return s.ran("during") >= sent*4/10 }, "the events of the other group are not delivered")
+	// About three of four events need only the group that is up.
+	harness.WaitFor(t, func() bool { return s.ran("during") >= sent*5/10 }, "the events of the other group are not delivered")
 	s.gateway.AwaitLog("A group of the store does not answer")
 	harness.WaitFor(t, func() bool { _, body := harness.Post(late.URL()+"/pay", reachable); return body == reachable }, "a new gateway refuses keyed requests")
 	late.AwaitLog("cannot read the stored routes: group " + downID)
