@@ -8,7 +8,7 @@ import adapters
 import django.db
 import pytest
 from adapters import Django, DjangoMiddleware, FastApiRoute, Flask, RestFramework, RestFrameworkMiddleware, Starlette
-from kit import ROOT, since
+from kit import MODES, ROOT, since
 from test_django import shop  # noqa: F401, because the fixture configures Django
 
 import hapax
@@ -92,13 +92,13 @@ class ByHost:
 
 
 @contextlib.contextmanager
-def with_tenants(site, routers=(), other_name="bob"):
+def with_tenants(site, routers=(), other_name="bob", **options):
     """Each host has its own database, and in it a user with the key 1000."""
     from django.contrib.auth.models import User
     from django.db import connections
     from django.test import override_settings
 
-    s = site(caller=None)
+    s = site(caller=None, **options)
     s.user = lambda: User.objects.using(s.host).get(pk=1000)
     with pytest.MonkeyPatch.context() as patch, override_settings(DATABASE_ROUTERS=routers):
         own = {"NAME": ":memory:", "ATOMIC_REQUESTS": False}
@@ -265,6 +265,40 @@ def test_a_response_of_an_earlier_release(site, other_name, retry):
     with with_tenants(site, other_name=other_name) as s:
         for s.host in "default", "other":
             assert (s.send(), s.runs) == (retry, 0)
+
+
+@pytest.mark.parametrize("adapter", [Django])
+@pytest.mark.parametrize("profile", ["ietf", "acp"])
+@pytest.mark.parametrize("mode", MODES)
+def test_an_instance_with_one_database_does_not_run_a_retry_again(site, mode, profile):
+    """It runs beside those with a replica during their deploy, and again after a rollback."""
+    from django.contrib.auth.models import User
+
+    with with_tenants(site, other_name="ann", mode=mode, profile=profile) as two:
+        assert two.send() == NEW
+    one = site(caller=None, mode=mode, profile=profile)
+    one.user = lambda: User.objects.get(pk=1000)
+    assert (one.request("POST", {"Idempotency-Key": "k"}, 5, None)[0], two.runs + one.runs) == (503, 1)
+
+
+@pytest.mark.parametrize("adapter", [Django])
+@pytest.mark.parametrize("released", [False, True])
+def test_an_unfinished_upgrade_mark_is_finished(site, store, released):
+    """Its writer has died. If the mark stayed open, an instance with one database could get the key later."""
+    name, client = f"httpidem:{{{_request.operation_id('auth.user:1000', b'k', None)}}}", store.client()
+    claim = client.dedup_claim(name, 3600, fingerprint="another body", label="upgrade mark: the operation is x")
+    if released:
+        client.dedup_abandon(name, claim.token)
+    with with_tenants(site, mode="lease") as s:
+        assert s.send() == NEW
+    assert client.dedup_info(name, tokens=True)["result"] == b"hapax-httpidem-moved-v1"
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_no_upgrade_marks(site, store):
+    with with_tenants(site, no_upgrade_marks=True) as s:
+        assert [s.send(), s.send()] == [NEW, REPLAY]
+    assert not store.client().dedup_info(f"httpidem:{{{_request.operation_id('auth.user:1000', b'k', None)}}}")
 
 
 @pytest.mark.parametrize("adapter", [Django])

@@ -3,18 +3,7 @@
 from collections.abc import Iterator
 
 from ._call import Call, Parameter
-from ._commands import Commands
 from ._digest import run_fingerprint
-from ._options import Mode
-from ._record import read_record
-
-_MARK_LABEL = "upgrade mark: "
-
-
-async def has_older_record(client: Commands, mode: Mode, key: str) -> bool:
-    """Whether an operation has its record at this older key. An upgrade mark of v0.14, finished or not, is none."""
-    record = await read_record(client, mode, key, whole=False)
-    return record is not None and not record.label.startswith(_MARK_LABEL)
 
 
 def decorator_fingerprint(function: object, content: object) -> str:

@@ -14,11 +14,16 @@ class Record(NamedTuple):
     label: str
     fingerprint: str
     result: bytes | None
+    token: bytes
     lapsed: bool  # in lease mode, the lease has ended and nobody has taken over
 
     @property
     def running(self) -> bool:
         return self.state in ("claimed", "pending") and not self.lapsed
+
+    @property
+    def ended(self) -> bool:
+        return self.state in ("accepted", "completed")
 
 
 class Forbidden(StoreUnavailable):
@@ -39,5 +44,6 @@ async def read_record(client: Commands, mode: Mode, key: str, whole: bool = True
     except RedisError as error:
         kind = Forbidden if isinstance(error, NoPermissionError) else StoreUnavailable
         raise kind(f"the Hapax server has refused to read {key!r}: {error}", key=key) from error
+    token = info["owner"] if mode == "strict" else info.get("token", "").encode()
     lapsed = info["state"] == "claimed" and info["lease_ms"] == 0
-    return Record(info["state"], label, fingerprint.decode(errors="replace"), result, lapsed)
+    return Record(info["state"], label, fingerprint.decode(errors="replace"), result, token, lapsed)

@@ -20,6 +20,7 @@ from ._memory import Records
 from ._operation import Operation, running
 from ._options import DEFAULT_PREFIX, DEFAULT_TIMEOUT, Seconds, ms
 from ._stored import Reason
+from ._upgrade_mark import MARK
 
 __all__ = ["FakeOperation", "MemoryStore", "operation"]
 
@@ -117,8 +118,8 @@ class MemoryStore:
 
 
 def _stores_a_result(words: list[bytes]) -> bool:
-    """Whether this command ends an attempt's work. A reconciler's verdict does not."""
-    return words[2:3] in ([b"ACCEPT"], [b"COMPLETE"]) and b"RECONCILED" not in words
+    """Whether this command ends an attempt's work. An upgrade mark and a reconciler's verdict do not."""
+    return words[2:3] in ([b"ACCEPT"], [b"COMPLETE"]) and MARK not in words and b"RECONCILED" not in words
 
 
 class _MemoryConnection(Connection):
