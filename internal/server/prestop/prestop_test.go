@@ -99,7 +99,7 @@ func TestElectionsDoNotEndTheWait(t *testing.T) {
 	require.Equal(t, 2*lonelyRounds, c.waits("c", func(rounds int) {
 		c.pages["b"] = answer(503)
 		if rounds%(lonelyRounds/2) == 0 {
-			c.pages["b"] = answer(200)
+			c.pages["b"] = c.gates["b"].Around(answer(200))
 		}
 		if rounds == 2*lonelyRounds {
 			c.pages["a"] = a
