@@ -34,11 +34,13 @@ func resolveBothWays(o harness.Operator, s *harness.Shop, state string) {
 		o.T.Errorf("the list names the record %s", record)
 	}
 	o.Want(0, `"changed": false`, ofCustomer("resolve", "made", "--did-not-happen", "--owner-is-dead", "--yes", "--dry-run", "--json")...)
-	o.Want(0, "Resolved", ofCustomer("resolve", "made", "--happened", "--status", "201", "-H", "Location: /p/9", "--body", `{"id":9}`, "--owner-is-dead", "--yes")...)
+	o.Want(0, "Resolved", ofCustomer("resolve", "made", "--happened", "--status", "201", "-H", "Location: /p/9", "-H", "Vendure-Auth-Token: login",
+		"--body", `{"id":9}`, "--owner-is-dead", "--yes")...)
 	if h := s.WantAnswer("made", `201 {"id":9}`); h.Get("Location") != "/p/9" || h.Get("Content-Type") != "application/json" {
 		o.T.Errorf("the replay has the headers %v", h)
 	}
-	o.Want(0, "| 201 Created\n  | Content-Type: application/json\n  | Location: /p/9\n  |\n  | {\n  |   \"id\": 9\n", ofCustomer("show", `"made"`)...)
+	o.Want(0, "| 201 Created\n  | Content-Type: application/json\n  | Location: /p/9\n  | Vendure-Auth-Token: (hidden)\n  |\n  | {\n  |   \"id\": 9\n", ofCustomer("show", `"made"`)...)
+	o.Want(0, `"login"`, ofCustomer("show", "made", "--json")...)
 	o.Want(0, "done   201", "find", "made")
 	o.Want(0, "read in UTC, as 2026-01-01T00:00:00Z", "find", "--caller", "acct_17", "--since", "2026-01-01")
 	o.Want(0, "done   201", "find", "made", "--caller", "acct_17")

@@ -162,7 +162,7 @@ func TestPagesHaveNoSecretsAndNoMarkupOfUsers(t *testing.T) {
 	key := ops.Request{IdempotencyKey: "k"}.Key()
 	form := v.stuck(key, "secret-owner")
 	token := v.do("dedup", "d", "claim", 600000, "fingerprint", "secret-fingerprint", "attempt", "secret-attempt-0123").([]any)[1].(string)
-	response, err := ops.EncodeResponse(200, []string{"Content-Type: text/html", "Link: <b>"}, []byte("<b>\u202e"))
+	response, err := ops.EncodeResponse(200, []string{"Content-Type: text/html", "Link: <b>", "Vendure-Auth-Token: secret-login"}, []byte("<b>\u202e"))
 	require.NoError(t, err)
 	form.Set("outcome", "happened")
 	form.Set("encoded", base64.RawURLEncoding.EncodeToString(response))

@@ -2,12 +2,11 @@ package inboxops
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/ops"
 )
 
 // Verbs has the words for an action.
@@ -84,11 +83,5 @@ const WhyUnknown = "It may have been refused, or passed straight to the service.
 
 // Head returns the lines of a request before its body.
 func Head(e *inbox.Event) []string {
-	lines := []string{e.Method + " " + e.URI, "Host: " + e.Host}
-	for _, name := range slices.Sorted(maps.Keys(e.Header)) {
-		for _, value := range e.Header[name] {
-			lines = append(lines, name+": "+value)
-		}
-	}
-	return lines
+	return append([]string{e.Method + " " + e.URI, "Host: " + e.Host}, ops.HeaderLines(e.Header)...)
 }

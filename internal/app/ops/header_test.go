@@ -1,0 +1,19 @@
+package ops
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestHeadersThatMayHoldACredentialAreMasked(t *testing.T) {
+	h := http.Header{
+		"Vendure-Auth-Token": {"a", "b"}, "X-Apikey": {"c"}, "client-secret": {"d"}, "Session-Id": {"e"},
+		"Location": {"/token"}, "Idempotency-Key": {"k"},
+	}
+	require.Equal(t, []string{
+		"Idempotency-Key: k", "Location: /token", "Session-Id: (hidden)", "Vendure-Auth-Token: (hidden)", "Vendure-Auth-Token: (hidden)",
+		"X-Apikey: (hidden)", "client-secret: (hidden)",
+	}, HeaderLines(h))
+}
