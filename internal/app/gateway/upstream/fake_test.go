@@ -208,6 +208,14 @@ func after(first func(*fake, net.Conn), b behaviour) behaviour {
 	}
 }
 
+// restarting is b, after which a forwarder drops the next request, because its service is down.
+func restarting(b behaviour) behaviour {
+	return after(func(f *fake, _ net.Conn) {
+		usual := *f.usual.Load()
+		f.become(after(func(*fake, net.Conn) { f.become(usual) }, closing))
+	}, b)
+}
+
 func writing(text string) func(*fake, net.Conn) {
 	return func(_ *fake, c net.Conn) { fmt.Fprint(c, text) }
 }

@@ -13,7 +13,10 @@ import (
 func TestWhatConfirmsAMissingReceipt(t *testing.T) {
 	type dialed func(f *fake, w *wire) error
 	refused := func(*fake, *wire) error { return errRefused }
-	noHandshake := func(*fake, *wire) error { return &net.OpError{Op: "read", Err: syscall.ECONNRESET} }
+	failing := func(op string, err error) dialed {
+		return func(*fake, *wire) error { return &net.OpError{Op: op, Err: err} }
+	}
+	noHandshake := failing("read", syscall.ECONNRESET)
 	for name, c := range map[string]struct {
 		failure behaviour
 		dials   []dialed
@@ -22,8 +25,11 @@ func TestWhatConfirmsAMissingReceipt(t *testing.T) {
 		"the port has gone with the close":     {closing, []dialed{refused}, false},
 		"the port has gone with a reset":       {resetting, []dialed{refused}, true},
 		"the port has outlived the connection": {closing, []dialed{noHandshake, refused}, true},
-		"another request has met Go":           {closing, []dialed{func(f *fake, _ *wire) error { f.once.note(func(f *findings) { f.greeted(golang) }); return nil }}, false},
-		"the next server speaks HTTP/2":        {closing, []dialed{func(_ *fake, w *wire) error { w.http2 = true; return nil }}, false},
+		"the socket has gone":                  {resetting, []dialed{failing("dial", syscall.ENOENT)}, true},
+		"the service stays up":                 {resetting, nil, false},
+		"the network has failed":               {resetting, []dialed{failing("dial", syscall.ETIMEDOUT), failing("dial", syscall.EHOSTUNREACH)}, false},
+		"another request has met Go":           {resetting, []dialed{refused, func(f *fake, _ *wire) error { f.once.note(func(f *findings) { f.greeted(golang) }); return nil }}, false},
+		"the next server speaks HTTP/2":        {resetting, []dialed{refused, func(_ *fake, w *wire) error { w.http2 = true; return nil }}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFake(t, false, likeGunicorn)
@@ -47,6 +53,25 @@ func TestWhatConfirmsAMissingReceipt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The only worker may be running the very request whose receipt was lost.
+func TestABusyServiceIsNotDown(t *testing.T) {
+	inBubble(t, likeGunicorn, func(t *testing.T, f *fake) {
+		busy := after(func(f *fake, _ net.Conn) { f.become(likeGunicorn) }, silent)
+		f.next <- after(func(f *fake, _ net.Conn) { f.become(busy) }, closing)
+		err := send(f.once, "a")
+		requireUnknown(t, err)
+		require.ErrorContains(t, err, "set upstream-receipt: true")
+	})
+}
+
+func TestAMissingReceiptIsEnoughIfTheUserVouchesForTheHandlers(t *testing.T) {
+	f := newFake(t, false, likeGunicorn)
+	f.once.options.Receipt = new(true)
+	f.next <- closing
+	pay(t, f.once)
+	require.EqualValues(t, 1, f.runs.Load())
 }
 
 func TestAnIdleConnectionLosesItsReceiptsWithTheTrust(t *testing.T) {

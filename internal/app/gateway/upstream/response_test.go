@@ -129,7 +129,7 @@ func TestWhatIsNoWholeResponseIsUnknown(t *testing.T) {
 				call.Buffer.Watch = c.watch
 				_, err := drive(call, granted{})
 				requireUnknown(t, err)
-				f.next <- closing
+				f.next <- restarting(closing)
 				require.NoError(t, send(f.once, "a"), "receipts still count")
 			})
 		})
