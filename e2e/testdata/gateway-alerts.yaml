@@ -234,6 +234,28 @@ tests:
         exp_samples:
           - {labels: '{alertname="HapaxGatewayOutcomeUnknown"}', value: 1}
           - {labels: '{alertname="HapaxOutcomeUnknown"}', value: 1}
+  - name: an unknown outcome is soon forgotten in an embedded store, but not in another one
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_unknown_min_ttl_seconds{job="g"}', values: '86400x60'}
+      - {series: 'hapax_gateway_store_unknown_min_ttl_seconds{job="h"}', values: '2000000x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayOutcomeSoonForgotten"}', value: 1}
+  - name: it is soon forgotten in a store that has its own alerts
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_unknown_min_ttl_seconds{job="g"}', values: '86400x60'}
+      - {series: 'hapax_gateway_store_run_info{job="g", run_id="a"}', values: '1x60'}
+      - {series: 'hapax_dedup_unknown_min_ttl_seconds{job="h"}', values: '86400x60'}
+      - {series: 'hapax_run_info{job="h", run_id="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="HapaxOutcomeSoonForgotten"}', value: 1}
   - name: a request breaks in strict mode, and is retried
     interval: 1m
     input_series:
