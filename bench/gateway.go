@@ -275,6 +275,10 @@ func (l httpLoad) client(addr string, id int, sent *atomic.Uint64, end time.Time
 	}
 	defer c.Close()
 	const body = `{"amount":1250,"currency":"eur","customer":"cus_12345","description":"Order 42"}`
+	keyHeader := "Idempotency-Key"
+	if l.method == http.MethodPut { // with a key, it would not pass
+		keyHeader = "Request-Counter"
+	}
 	for r := bufio.NewReader(c); len(waits) == 0 || time.Now().Before(end); {
 		key, caller, began := sent.Add(1), uint64(0), time.Now()
 		if l.newCallers {
@@ -283,8 +287,8 @@ func (l httpLoad) client(addr string, id int, sent *atomic.Uint64, end time.Time
 		if l.keys > 0 {
 			key = uint64(len(waits)) % (l.keys / uint64(l.clients))
 		}
-		fmt.Fprintf(c, "%s /payments HTTP/1.1\r\nHost: localhost\r\nX-Account: a%d\r\nIdempotency-Key: %d-%d\r\n"+
-			"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", l.method, caller, id, key, len(body), body)
+		fmt.Fprintf(c, "%s /payments HTTP/1.1\r\nHost: localhost\r\nX-Account: a%d\r\n%s: %d-%d\r\n"+
+			"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", l.method, caller, keyHeader, id, key, len(body), body)
 		res, err := http.ReadResponse(r, nil)
 		if err != nil {
 			return nil, err

@@ -123,6 +123,8 @@ func (b *inboxRun) start(inbox, serviceUp bool, flags ...string) (*process, erro
 	line := []string{b.program, "gateway", "--listen", "ADDRESS", store, "--upstream", upstream, "--webhook", "github", "--secret-file", "secret"}
 	if inbox {
 		line = append(line, "--inbox", fmt.Sprint("--upgrade-marks=", b.upgradeMarks))
+	} else {
+		line = append(line, "--inbox=false")
 	}
 	p, err := startProxyIn(dir, slices.Concat(line, b.flags, flags)...)
 	if db != nil {

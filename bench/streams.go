@@ -45,7 +45,9 @@ func (s *streamer) open(ctx context.Context, method string, sizeBytes int64) (io
 	if err != nil {
 		return nil, err
 	}
-	r.Header.Set("Idempotency-Key", rand.Text())
+	if method == http.MethodPost { // a PUT without a key passes
+		r.Header.Set("Idempotency-Key", rand.Text())
+	}
 	res, err := s.client.Do(r)
 	if err != nil {
 		return nil, err

@@ -25,13 +25,12 @@ routes:
   webhook: stripe
   secret-env: STRIPE_SECRET
 
-# GitHub. Give the webhook a secret. GitHub does not retry.
+# GitHub. Give the webhook a secret. GitHub does not retry, so this route has an inbox by default.
 # Largest body: 25 MB, which is the default of this sender.
 - path: /github
   upstream: http://127.0.0.1:3000
   webhook: github
   secret-env: GITHUB_SECRET
-  inbox: true
 
 # Standard Webhooks and Svix. Copy the endpoint's signing secret (whsec_...).
 # Largest body: not found. It depends on the sender.

@@ -117,7 +117,7 @@ func TestForms(t *testing.T) {
 				c.correctMistakes()
 			})
 			t.Run("errors."+host, func(t *testing.T) {
-				startCheckout(window(t), framework, "errors."+host, "wait: 30s", "wait: 30s\n    timeout: 1s\n    max-wait: 10m").reloadErrors()
+				startCheckout(window(t), framework, "errors."+host, "retention: 30d", "retention: 30d\n    wait: 30s\n    timeout: 1s\n    max-wait: 10m").reloadErrors()
 			})
 		}
 	}

@@ -22,7 +22,7 @@ import (
 func bothRoutes(t *testing.T, payments, webhooks *harness.WebProgram, lease string) string {
 	return harness.WriteRoutes(t,
 		fmt.Sprintf("upstream: %q, scope: shared, prefix: 'httpidem:', lease: %s", payments.URL(), lease),
-		fmt.Sprintf("upstream: %q, path: /hook, webhook: github, secret-env: SECRET, prefix: 'httpidem:', lease: %s", webhooks.URL(), lease))
+		fmt.Sprintf("upstream: %q, path: /hook, webhook: github, inbox: false, secret-env: SECRET, prefix: 'httpidem:', lease: %s", webhooks.URL(), lease))
 }
 
 // ended reports whether an answer is the last word on a request.

@@ -31,7 +31,7 @@ func TestGatewayReloadsItsFiles(t *testing.T) {
 	t.Parallel()
 	service, admin, secret := harness.NewCountingService(t), "127.0.0.1:"+testserver.FreePort(t), filepath.Join(t.TempDir(), "secret")
 	harness.WriteText(t, secret, "an old secret")
-	route := fmt.Sprintf("upstream: %q, webhook: github, secret-file: %q", service.URL, secret)
+	route := fmt.Sprintf("upstream: %q, webhook: github, inbox: false, secret-file: %q", service.URL, secret)
 	file := harness.WriteRoutes(t, route)
 	g, metrics := harness.StartGateway(t, "--config", file, "--admin", admin), "http://"+admin+"/metrics"
 	harness.WantPost(t, g.URL(), "a", http.StatusUnauthorized)

@@ -101,8 +101,8 @@ const (
 func TestGatewayPausedAtEachWait(t *testing.T) {
 	t.Parallel()
 	onHapaxAndPostgres(t, func(t *testing.T, store pauseStore) {
-		const payment, webhook = "scope: shared", "webhook: github, secret-env: SECRET"
-		const inbox = webhook + ", inbox: true, mode: hold, retry-delay: 100ms"
+		const payment, github = "scope: shared", "webhook: github, secret-env: SECRET"
+		const webhook, inbox = github + ", inbox: false", github + ", inbox: true, mode: hold, retry-delay: 100ms"
 		node, gunicorn := harness.StartService(t, "node"), startCharges(t)
 		secure, withCA := behindTLS(t, node) // lease mode has no probe, but a handshake is a wait too
 		paid := map[string]*harness.WebProgram{}
@@ -116,7 +116,7 @@ func TestGatewayPausedAtEachWait(t *testing.T) {
 			{name: "100-continue", route: payment, service: gunicorn, toService: "^POST ", headIsOut: true},
 			{name: "webhook-claim", route: webhook, service: node, toStore: store.claim},
 			{name: "webhook-connecting", route: webhook + withCA, service: secure, toService: "."},
-			{name: "delivery-connecting", route: webhook + withCA + ", inbox: true", service: secure, toService: "."},
+			{name: "delivery-connecting", route: github + withCA + ", inbox: true", service: secure, toService: "."},
 			{name: "delivery-claim", route: inbox, service: node, toStore: store.claim},
 			{name: "delivery-confirm", route: inbox, service: node, toStore: store.confirm, slowProbe: true},
 		} {

@@ -52,7 +52,7 @@ func TestGatewayPassesOnAnEarlyAnswer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			g := harness.StartGateway(t, append([]string{"--scope", "shared", "--max-body", "8MB", "--upstream"}, upstream(t)...)...)
+			g := harness.StartGateway(t, append([]string{"--scope", "shared", "--methods", "POST", "--max-body", "8MB", "--upstream"}, upstream(t)...)...)
 			for i := range 20 {
 				method, size := []string{http.MethodPost, http.MethodPut}[i%2], []int{300 << 10, 6 << 20}[i/16]
 				r, _ := http.NewRequest(method, g.URL(), strings.NewReader(strings.Repeat("x", size)))

@@ -236,7 +236,7 @@ func TestGatewayChangesNoAnswer(t *testing.T) {
 			t.Parallel()
 			addr := server.start(t)
 			answerTo(sampleRequest{}, http.MethodGet, addr, "") // a slow start of its worker must not time out the greeting
-			g := harness.StartGateway(t, "--upstream", "http://"+addr, "--scope", "shared")
+			g := harness.StartGateway(t, "--upstream", "http://"+addr, "--scope", "shared", "--methods", "POST")
 			for _, about := range slices.Sorted(maps.Keys(sampleRequests)) {
 				for _, method := range []string{http.MethodPost, http.MethodPut} { // PUT passes
 					sample, key := sampleRequests[about], rand.Text()

@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -33,7 +32,7 @@ func startLogin(t *testing.T) (jwks string, tokenUntil func(time.Time) string) {
 // The guide's part on GraphQL runs with Apollo's client, and each server. So do the mistakes that it warns of.
 func TestGuideForGraphQL(t *testing.T) {
 	t.Parallel()
-	const page, warning = "gateway-service.md", "an element of its array has the key"
+	const page = "gateway-service.md"
 	dir := filepath.Join(t.TempDir(), "graphql")
 	harness.WantEqual(t, nil, os.CopyFS(dir, os.DirFS("node/graphql")))
 	testserver.Need(t, "npm")
@@ -50,7 +49,6 @@ func TestGuideForGraphQL(t *testing.T) {
 			gateway := harness.StartGateway(t, "--config", harness.SaveFile(t, "gateway.yaml", config+plain))
 			harness.WithNodePackages(t, func() (string, error) { return dir, installErr }, "main.mjs", gateway,
 				port, server, plugin, code(2), code(3), tokenUntil(time.Now().Add(time.Hour)), tokenUntil(time.Now().Add(-time.Second)))
-			harness.WaitFor(t, func() bool { return strings.Count(gateway.Log.String(), warning) == 1 }, "the batch has not caused one warning")
 		})
 	}
 }

@@ -19,7 +19,7 @@ func TestGatewayWithTheSendersPackages(t *testing.T) {
 	}
 	routes := []string{fmt.Sprintf("upstream: %q, path: /adyen, webhook: adyen, secret-file: %q", service.URL(), hexKey)}
 	for _, sender := range []string{"stripe", "github", "standard", "shopify", "slack", "twilio"} {
-		routes = append(routes, fmt.Sprintf("upstream: %q, path: /%s, webhook: %[2]s, secret-env: SECRET", service.URL(), sender))
+		routes = append(routes, fmt.Sprintf("upstream: %q, path: /%s, webhook: %[2]s, secret-env: SECRET, inbox: false", service.URL(), sender))
 	}
 	harness.WithNodePackages(t, sendersDir, "gateway_senders.js", harness.StartGateway(t, "--config", harness.WriteRoutes(t, routes...)))
 }

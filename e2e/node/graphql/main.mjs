@@ -94,7 +94,7 @@ const failAfterPaying = (code, status) => payWith([fresh, fresh], `refused(code:
 const renewToken = () => payWith([expired, fresh, fresh], 'number');
 
 // The mistakes that the guide warns of.
-assert.equal(await pay(new BatchHttpLink({ uri, headers })), 3);
+await assert.rejects(pay(new BatchHttpLink({ uri, headers })), { statusCode: 400 });
 assert.equal(await pay(link), 1);
 assert.deepEqual(await failAfterPaying('FORBIDDEN', 403), ['403 FORBIDDEN', '403 FORBIDDEN', 2]);
 await assert.rejects(pay(persisted(link)), /PersistedQueryNotFound|404/);
@@ -102,7 +102,7 @@ usesPlugin = true;
 assert.deepEqual(await renewToken(), [...Array(3).fill('200 UNAUTHENTICATED'), 0]);
 usesContext = true;
 await assert.rejects(pay(persisted(new HttpLink({ uri: `${uri}plain`, headers }))), { statusCode: 422 });
-assert.equal(charges, 6);
+assert.equal(charges, 3);
 
 // The whole recipe.
 assert.equal(await pay(link), 1);
@@ -119,6 +119,6 @@ for (const [code, status] of [
 
 const query = gql('query ($requestId: ID) { charges(requestId: $requestId) }');
 for (const way of [link, persisted(link), new HttpLink({ uri, headers })]) {
-  assert.equal((await clientOf(way).query({ query, variables: { requestId: null } })).data.charges, 13);
+  assert.equal((await clientOf(way).query({ query, variables: { requestId: null } })).data.charges, 10);
 }
 await stop();

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"encoding/json"
-	"log/slog"
 	"maps"
 	"net/http"
 	"os"
@@ -38,26 +37,25 @@ func TestAnEmptyParameterNamesTheRouteThatAcceptsIt(t *testing.T) {
 	g.do("POST /orders/", "").is(t, 201, "run 1")
 }
 
-func TestOnlyACallerThatEndsInAMissingIDGetsAWarning(t *testing.T) {
+func TestOnlyACallerThatEndsInAMissingIDIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newService(t, nil)
-	g := start(t, s, oneRoute("scope: 'header:User'"))
-	warningsAfter := func(callers ...string) int {
-		for _, caller := range callers {
-			for _, host := range []string{"localhost", "127.0.0.1:8080", "[::1]"} {
-				g.pay("order:1042:customer:None", "User: "+caller, "Host: "+host).is(t, 201, "run")
-			}
-			g.log.Info("sent", "caller", caller)
-			g.logged("caller=" + caller)
-		}
-		return strings.Count(g.out.String(), "level=WARN")
+	const user = "scope: 'header:User', status-path: /status"
+	g := start(t, s, fileOf(user, user+"2, path: /optional, optional: true, key-from: 'body:id'", user+"3, path: /verbatim, verbatim-scope: true"))
+	for _, caller := range []string{"null:user_2abc", "tenant:None:user:7", "ann.null", "user:Nonesuch"} {
+		g.pay("order:1042:customer:None", "User: "+caller).is(t, 201, "run")
 	}
-	require.Zero(t, warningsAfter("null:user_2abc", "tenant:None:user:7", "ann.null", "user:Nonesuch"))
+	for _, caller := range []string{"User: tenant:7:user:None", "User: undefined"} {
+		g.pay("k", caller).is(t, 403, "#unknown-caller")
+		g.do("GET /status/k", "", caller).is(t, 403, "#unknown-caller")
+		g.do("POST /optional", `{"id":"k"}`, caller).is(t, 403, "#unknown-caller")
+	}
 	require.EqualValues(t, 4, s.runs.Load())
-	require.Equal(t, 1, warningsAfter("tenant:7:user:None", "undefined"))
-	require.Contains(t, g.out.String(), "verbatim-scope: true")
-	g = start(t, s, oneRoute("scope: 'header:User', verbatim-scope: true"))
-	require.Zero(t, warningsAfter("tenant:7:user:None"))
+	g.logged(`status=403 .*the caller has undefined in place of its id.*verbatim-scope: true`)
+	g.do("POST /optional", `{}`, "User: undefined").is(t, 201, "run 5")
+	for range 2 {
+		g.do("POST /verbatim", "", "User: undefined", "Idempotency-Key: k").is(t, 201, "run 6")
+	}
 }
 
 func TestAnAttemptKeepsTheTargetOfARedirect(t *testing.T) {
@@ -72,7 +70,7 @@ func TestAnAttemptKeepsTheTargetOfARedirect(t *testing.T) {
 	}
 }
 
-func TestTheGatewayWarnsOfTheCallersThatTheLibrariesRefuse(t *testing.T) {
+func TestTheGatewayRefusesTheCallersThatTheLibrariesRefuse(t *testing.T) {
 	var table struct {
 		Callers struct {
 			Words                     map[string][]string
@@ -86,10 +84,9 @@ func TestTheGatewayWarnsOfTheCallersThatTheLibrariesRefuse(t *testing.T) {
 	require.NotEmpty(t, c.Refused)
 	for _, word := range slices.Concat(slices.Collect(maps.Values(c.Words))...) {
 		for _, form := range slices.Concat(c.Refused, c.Warned, c.Accepted) {
-			var out strings.Builder
 			rt := &route{Route: &settings.Route{}}
-			rt.warnOfMissingID(slog.New(slog.NewTextHandler(&out, nil)), strings.ReplaceAll(form, "$", word))
-			require.Equal(t, slices.Contains(c.Refused, form), out.Len() > 0, "%s with %s", form, word)
+			err := rt.checkCaller(strings.ReplaceAll(form, "$", word))
+			require.Equal(t, slices.Contains(c.Refused, form), err != nil, "%s with %s", form, word)
 		}
 	}
 }

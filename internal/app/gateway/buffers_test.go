@@ -103,7 +103,7 @@ func TestABodyMayBeLargerThanTheBudget(t *testing.T) {
 	s := newService(t, echo)
 	g := start(t, s, "max-buffer-memory: 100KB\n"+`routes:
 - {upstream: UPSTREAM, scope: shared}
-- {upstream: UPSTREAM, path: /hooks, inbox: true, `+github+`}`)
+- {upstream: UPSTREAM, path: /hooks, `+githubInbox+`}`)
 	idle := func() { until(t, func() bool { return g.buffers.UsedBytes() == 0 }) }
 	for range 2 {
 		require.Len(t, g.do("POST /pay", megabyte, "Idempotency-Key: k").is(t, 200, "").body, 1<<20)

@@ -129,8 +129,8 @@ func TestTheServiceGetsItsCredentialsOnlyWithSignedRequests(t *testing.T) {
 	s := newService(t, func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "got ", strings.TrimPrefix(cmp.Or(r.Header.Get("X-Key"), "nothing"), "Bearer "))
 	})
-	route := github + ", challenge-methods: GET, pass-if: 'header:Ping=*', upstream-header: X-Key, upstream-secret-file: " + file
-	g := startOn(t, shared, s.URL, oneRoute(route+", inbox: true"))
+	route := githubInbox + ", challenge-methods: GET, pass-if: 'header:Ping=*', upstream-header: X-Key, upstream-secret-file: " + file
+	g := startOn(t, shared, s.URL, oneRoute(route))
 	g.hookAt("/", "a", "X-Key: the sender's").is(t, 200, "")
 	g.settled(0, 1, 0)
 	require.Equal(t, []string{"Bearer hush"}, s.last.Load().Header["X-Key"])
@@ -139,7 +139,7 @@ func TestTheServiceGetsItsCredentialsOnlyWithSignedRequests(t *testing.T) {
 	g.hookAt("/", "b", "Ping: 1").is(t, 200, "got hush")
 	g.do("GET /", "").is(t, 200, "got nothing")
 	require.NotContains(t, g.out.String(), "hush")
-	startOn(t, shared, s.URL, oneRoute(route)).hookAt("/", "c").is(t, 200, "got hush")
+	startOn(t, shared, s.URL, oneRoute(route+", inbox: false")).hookAt("/", "c").is(t, 200, "got hush")
 }
 
 func (g *running) resume(route string) {

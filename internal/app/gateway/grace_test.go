@@ -219,7 +219,7 @@ func TestOneDeliveryWaitsOutTheGracePeriod(t *testing.T) {
 		w.Header().Set(outcomeHeader, "unknown")
 	})
 	synctest.Test(t, func(t *testing.T) {
-		g, log := startAbandoning(t, s, github+", inbox: true, mode: hold")
+		g, log := startAbandoning(t, s, githubInbox+", mode: hold")
 		g.accepts("a")
 		first, last := log.await(t, operation.Lapsed), log.await(t, operation.Unknown)
 		require.Equal(t, first.attempt, last.attempt)

@@ -317,7 +317,10 @@ func (a answer) is(t *testing.T, status int, part string) answer {
 	return a
 }
 
-const github = "webhook: github, secret-env: SECRET"
+const (
+	githubInbox = "webhook: github, secret-env: SECRET"
+	github      = githubInbox + ", inbox: false"
+)
 
 func signed(id, body string) []string {
 	mac := hmac.New(sha256.New, []byte(secret))

@@ -24,7 +24,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-const withInbox = github + ", inbox: true, retry-delay: 10ms"
+const withInbox = githubInbox + ", retry-delay: 10ms"
 
 // hook sends an event whose id is its body.
 func (g *running) hook(body string, headers ...string) answer {
@@ -231,7 +231,9 @@ func TestAGatewayDoesNotStartOnAStoreThatEvictsEvents(t *testing.T) {
 	store := newStore(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
 	g := newGateway(t, &redis.Options{Addr: store.Addr, ReadTimeout: patience}, "http://127.0.0.1:1", oneRoute(withInbox))
 	g.firstRoute().service.Timeout = patience
-	require.ErrorIs(t, g.Run(t.Context(), Host{}), inbox.ErrUnfit)
+	err := g.Run(t.Context(), Host{})
+	require.ErrorIs(t, err, inbox.ErrUnfit)
+	require.ErrorContains(t, err, "set inbox: false")
 }
 
 func TestARouteChangesBetweenBothWays(t *testing.T) {
@@ -325,4 +327,18 @@ func TestTheAlertsSeeRefusalsAndSettingsThatMatchNothing(t *testing.T) {
 func TestALongEventGetsMoreTimeInTheStore(t *testing.T) {
 	require.Equal(t, 5*time.Second, storeTimeFor(1<<20, 5*time.Second))
 	require.Equal(t, 28*time.Second, storeTimeFor(47<<20, 5*time.Second))
+}
+
+func TestGitHubsEventOutlastsAnOutageOfTheService(t *testing.T) {
+	t.Parallel()
+	s, status := answering(t, http.StatusBadGateway)
+	g := start(t, s, oneRoute(githubInbox))
+	g.accepts("a")
+	until(t, func() bool { entry, _ := g.entry(); return entry.Count > 0 })
+	status.Store(http.StatusOK)
+	g.settled(0, 1, 0)
+	runs := s.runs.Load()
+	g.accepts("a")
+	g.settled(0, 1, 0)
+	require.Equal(t, runs, s.runs.Load())
 }

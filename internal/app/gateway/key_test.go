@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -91,16 +92,14 @@ func TestAKeyThatAnOptionalRouteDoesNotReadCausesOneWarning(t *testing.T) {
 	g.do("POST /", `{"v":{"id":1}}`, asAnn, "Idempotency-Key: k").is(t, 200, "")
 	require.Zero(t, warnings())
 	for range 2 {
-		g.do("POST /", `[{},{"v":{"id":2}}]`, asAnn).is(t, 200, "")
 		g.do("POST /", `{}`, asAnn, "Idempotency-Key: k").is(t, 200, "")
 		g.do("POST /q", `{}`, asAnn, "Idempotency-Key: k").is(t, 200, "")
 	}
-	g.logged(`an element of its array has the key`)
 	g.logged(`set key-from: body:v.id\|header:Idempotency-Key`)
 	g.logged(`set key-from: query:id\|header:Idempotency-Key`)
-	require.Equal(t, 3, warnings())
+	require.Equal(t, 2, warnings())
 	metrics := g.scrape()
-	for _, series := range []string{`no-key",route="/"} 4`, `no-key",route="/h"} 1`, `key-in-array",route="/"} 2`, `key-in-header",route="/"} 2`, `key-in-header",route="/q"} 2`} {
+	for _, series := range []string{`no-key",route="/"} 4`, `no-key",route="/h"} 1`, `key-in-header",route="/"} 2`, `key-in-header",route="/q"} 2`} {
 		require.Contains(t, metrics, `hapax_gateway_unprotected_requests_total{reason="`+series)
 	}
 }
@@ -146,4 +145,23 @@ func TestAReplayTellsStripesLibrariesNotToRetry(t *testing.T) {
 		require.Equal(t, []string{want}, g.pay("k", asAnn).is(t, 500, "").header["Stripe-Should-Retry"])
 	}
 	require.EqualValues(t, 1, s.runs.Load())
+}
+
+// An SDK with its own kind of key takes 409 for a failure, and pays again with a new key.
+func TestARetryWithAnotherKindOfKeyWaitsForTheFirstRequest(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{"key-header: Request-Id", "key-from: 'query:id'"} {
+		s, arrived, release := held(t)
+		g := start(t, s, oneRoute(shared+", timeout: 10m, "+setting))
+		require.Equal(t, 10*time.Minute, g.firstRoute().Wait, setting) // the release below may overtake the retry's claim
+		pay := func() answer { return g.do("POST /?id=k", "a", "Request-Id: k") }
+		first := g.inBackground(pay)
+		<-arrived
+		retry := g.inBackground(pay)
+		until(t, func() bool { return g.operations.taken.Load() == 2 })
+		release()
+		(<-first).is(t, 200, "late")
+		(<-retry).is(t, 200, "late")
+		require.EqualValues(t, 1, s.runs.Load(), setting)
+	}
 }

@@ -131,7 +131,7 @@ func TestWithoutAWholeAnswerTheOutcomeIsUnknown(t *testing.T) {
 		}
 		panic(http.ErrAbortHandler)
 	})
-	g := start(t, s, `routes: [{upstream: UPSTREAM, scope: shared}, {upstream: UPSTREAM, scope: shared, path: /lease, mode: lease}]`)
+	g := start(t, s, `routes: [{upstream: UPSTREAM, scope: shared, methods: [POST]}, {upstream: UPSTREAM, scope: shared, path: /lease, mode: lease}]`)
 	g.do("POST /", "", "Idempotency-Key: warm").is(t, 200, "") // http.Transport would repeat only on a used connection
 	for _, key := range []string{"none", "half"} {
 		g.do("POST /", "", "Idempotency-Key: "+key).is(t, 502, "no-answer")

@@ -32,7 +32,7 @@ func TestAnAnswerBeforeTheBodyIsRead(t *testing.T) {
 		_ = c.(*net.TCPConn).SetLinger(0)
 		c.Close()
 	})
-	g := start(t, s, oneRoute(shared+", max-body: 16MB"))
+	g := start(t, s, oneRoute(shared+", methods: [POST], max-body: 16MB"))
 	body := strings.Repeat("x", 8<<20)         // more than the buffers of the sockets hold
 	send := func(method, path string) answer { // it reads only after it has sent everything
 		return g.raw(fmt.Sprintf("%s %s HTTP/1.1\r\nHost: a\r\nIdempotency-Key: %[2]s\r\nContent-Length: %d\r\n\r\n%s", method, path, len(body), body))

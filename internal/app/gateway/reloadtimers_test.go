@@ -53,7 +53,7 @@ func TestRefusedReloadsDoNotDelayANewSecret(t *testing.T) {
 	s, file := newService(t, nil), filepath.Join(t.TempDir(), "secret")
 	require.NoError(t, os.WriteFile(file, []byte("the-old-secret"), 0o600))
 	synctest.Test(t, func(t *testing.T) {
-		g := startReloadable(t, s, oneRoute("webhook: github, secret-file: "+file))
+		g := startReloadable(t, s, oneRoute("webhook: github, inbox: false, secret-file: "+file))
 		require.NoError(t, os.WriteFile(file, []byte(secret), 0o600))
 		for range 10 {
 			time.Sleep(secretPause / 2)

@@ -28,7 +28,7 @@ func TestAServerErrorLosesTheHeadersThatItsConnectionHeaderNames(t *testing.T) {
 			dropping(w, r, "HTTP/1.1 503 No\r\nConnection: keep-alive, X-First\r\nX-Kept: "+padding+
 				"\r\nconnection: x-second\r\nX-First: 1\r\nX-Second: 2\r\nContent-Length: 20\r\n\r\nConnection: X-Kept\r\n")
 		})
-		g := start(t, s, oneRoute(shared+startWithTLS(t, s, secure)))
+		g := start(t, s, oneRoute(shared+", methods: [POST]"+startWithTLS(t, s, secure)))
 		for _, method := range []string{"POST", "POST", "PUT"} { // the second is a replay, and a PUT passes
 			got := g.do(method+" /", "a", "Idempotency-Key: k").is(t, 503, "")
 			require.Equal(t, padding, got.header.Get("X-Kept"), method)

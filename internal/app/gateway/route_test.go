@@ -39,7 +39,7 @@ func TestAServiceOnASocket(t *testing.T) {
 	g := startOn(t, newStore(t), "unix:"+dir+"/s", `routes:
 - {upstream: UPSTREAM, scope: shared}
 - {upstream: UPSTREAM, path: /own, pass: true, rewrite-host: true}
-- {upstream: UPSTREAM, path: /hooks, inbox: true, `+github+`}`)
+- {upstream: UPSTREAM, path: /hooks, `+githubInbox+`}`)
 	g.do("GET /", "").is(t, http.StatusBadGateway, "upstream-unreachable")
 
 	s := unstartedService(t, nil)

@@ -84,7 +84,7 @@ func TestAReplayLinksToItsFirstRequest(t *testing.T) {
 func TestADeliveryAndADuplicateLinkToTheFirstRequest(t *testing.T) {
 	t.Parallel()
 	s := newService(t, nil)
-	g, _, span := startTraced(t, s, oneRoute("inbox: true, "+github))
+	g, _, span := startTraced(t, s, oneRoute(githubInbox))
 	for n := range 2 {
 		g.do("POST /", "{}", append(signed("e", "{}"), "Traceparent: "+clientSpan, "Tracestate: a=1", "Baggage: b=2")...).is(t, 200, "")
 		span("POST /", n)

@@ -1,32 +1,68 @@
 package gateway
 
 import (
+	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-func TestAKeyWithAnUnprotectedMethodWarnsOnce(t *testing.T) {
+func TestAPutOrDeleteWithAKeyRunsOnce(t *testing.T) {
 	t.Parallel()
-	g := start(t, newService(t, nil), `admin: 127.0.0.1:0
-routes:
-  - {upstream: UPSTREAM, path: /a, scope: shared}
-  - {upstream: UPSTREAM, path: /b, scope: shared, key-from: "query:id"}
-  - {upstream: UPSTREAM, path: /quiet, scope: shared}
-  - {upstream: UPSTREAM, path: /listed, scope: shared, methods: [POST, PATCH, PUT]}
-  - {upstream: UPSTREAM, path: /other, pass: true}`)
-	const key = "Idempotency-Key: k"
-	g.do("PUT /listed", "", key).is(t, 201, "run 1")
-	g.do("PUT /listed", "", key).is(t, 201, "run 1")
-	g.do("PUT /listed", "").is(t, 400, "#missing-key")
-	g.do("PUT /quiet", "").is(t, 201, "")
-	for _, request := range []string{"DELETE /listed", "GET /listed", "PUT /other", "GET /quiet", "PUT /a", "PUT /a", "DELETE /a"} {
-		g.do(request, "", key).is(t, 201, "")
+	s := newService(t, nil)
+	g := start(t, s, fileOf(byUser+", max-body: 4", byUser+", path: /own, key-header: Request-Id"))
+	runsOfTwo := func(request, body string, headers ...string) int64 {
+		before := s.runs.Load()
+		for range 2 {
+			g.do(request, body, headers...).is(t, 201, "run")
+		}
+		return s.runs.Load() - before
 	}
-	g.do("DELETE /b?id=1", "").is(t, 201, "")
+	require.EqualValues(t, 1, runsOfTwo("PUT /", "1234", asAnn, "Idempotency-Key: put"))
+	require.EqualValues(t, 1, runsOfTwo("DELETE /", "", asAnn, "Idempotency-Key: delete"))
+	require.EqualValues(t, 1, runsOfTwo("PUT /own", "", asAnn, "Request-Id: own"))
+	g.do("PUT /", "4321", asAnn, "Idempotency-Key: put").is(t, 422, "#key-reused")
+
+	// These pass, so they need no caller.
+	require.EqualValues(t, 2, runsOfTwo("PUT /", "1234"))
+	require.EqualValues(t, 2, runsOfTwo("DELETE /", "", "Idempotency-Key: "))
+	require.EqualValues(t, 2, runsOfTwo("GET /", "", "Idempotency-Key: get"))
+	require.EqualValues(t, 2, runsOfTwo("PUT /", "12345", "Idempotency-Key: upload"))
+
+	g.raw("PUT / HTTP/1.1\r\nHost: a\r\n"+asAnn+"\r\nIdempotency-Key: k\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n12345\r\n0\r\n\r\n").is(t, 413, "send Content-Length")
+	require.NotContains(t, g.out.String(), "has passed unprotected")
+
+	g = start(t, s, oneRoute(byUser+", methods: [POST, PATCH]"))
+	require.EqualValues(t, 2, runsOfTwo("PUT /", "", "Idempotency-Key: put"))
+}
+
+// The field may be the id of a resource. If it counted as a key, each update but the first would be lost or refused.
+func TestWithKeyFromAPutOrDeletePassesAndWarnsOnce(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	const byQuery = shared + ", key-from: 'query:id'"
+	g := start(t, s, "admin: 127.0.0.1:0\n"+fileOf(byQuery+", path: /a", byQuery+", path: /b", byQuery+", path: /quiet", byQuery+", path: /listed, methods: [POST, PUT]"))
+	g.do("PUT /listed?id=1", "").is(t, 201, "run 1")
+	g.do("PUT /listed?id=1", "").is(t, 201, "run 1")
+	g.do("PUT /listed", "").is(t, 400, "#missing-key")
+	for _, request := range []string{"PUT /quiet", "GET /quiet?id=1", "DELETE /listed?id=1", "PUT /a?id=1", "PUT /a?id=1", "DELETE /a?id=1"} {
+		g.do(request, "").is(t, 201, "")
+	}
+	g.do("DELETE /b", "", "Idempotency-Key: k").is(t, 201, "run 8")
 	g.logged(`methods: \[POST, PATCH, PUT\].* route=/a`)
 	g.logged(`methods: \[POST, PATCH, DELETE\].* route=/b`)
 	require.Equal(t, 2, strings.Count(g.out.String(), "has passed unprotected"))
 	require.NotContains(t, g.scrape(), `reason="no-key"`)
+}
+
+func TestABatchWithAKeyIsRefusedOnAnOptionalRoute(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	const optional = byUser + ", optional: true, "
+	g := start(t, s, fileOf(optional+"key-from: 'body:v.id'", optional+"path: /q, key-from: 'query:input.id'"))
+	g.do("POST /", `[{},{"v":{"id":2}}]`, asAnn, asJSON).is(t, 400, "send that element as a request of its own")
+	g.do("POST /q?input="+url.QueryEscape(`[{"id":2}]`), "", asAnn).is(t, 400, "send that element as a request of its own")
+	require.Zero(t, s.runs.Load())
+	g.do("POST /", `[{},{"v":{"other":2}}]`, asJSON).is(t, 201, "run 1")
 }

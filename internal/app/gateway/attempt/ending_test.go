@@ -85,6 +85,17 @@ func TestAnErrorThatMayBeAProxysFreesNoKey(t *testing.T) {
 	})
 }
 
+func TestAProxysTimeoutIsUnknown(t *testing.T) {
+	const direct, reconciled = hold + ", upstream-proxy: none", hold + ", reconcile: /reconcile"
+	checkAnswers(t, []answerCase{
+		{hold, 504, nil, unknown}, {hold + ", profile: stripe", 504, nil, unknown}, {hold + ", upstream-proxy: no-retries", 504, lines{nginx}, unknown},
+		{hold, 504, lines{says("done")}, replayed}, {direct, 504, nil, replayed}, {lease, 504, nil, runsAgain}, {strict, 504, nil, notReplayable},
+
+		{reconciled, 502, nil, unknown}, {reconciled, 503, nil, unknown}, {reconciled, 524, lines{"Server: cloudflare"}, unknown},
+		{reconciled, 500, lines{nginx}, replayed}, {reconciled, 502, lines{says("done")}, replayed}, {reconciled + ", upstream-proxy: none", 502, nil, replayed},
+	})
+}
+
 // Lease mode runs again after any failure, and strict mode never does. So the log must not send an operator to look.
 func TestOnlyHoldModeDoubtsAProxysError(t *testing.T) {
 	cases := map[string]operation.Ending{hold: operation.Aborted, lease: operation.NothingDone, strict: operation.NothingDone}
@@ -98,6 +109,7 @@ func TestTheLogSaysWhichSettingOrHeaderDecidesAnOutcome(t *testing.T) {
 	for h, advice := range map[*head]string{
 		headOf(503, later, "Via: 1.1 a"): "the outcome is unknown, because the header Via shows a proxy.*nothing-done-on",
 		headOf(502):                      "stored as the result, although a proxy can answer 502.*unknown-on",
+		headOf(504):                      "unknown, because a proxy can answer 504.*upstream-proxy: none",
 		headOf(200, says("perhaps")):     "Hapax-Outcome is not done, nothing-done or unknown",
 		headOf(401, says("perhaps")):     "Hapax-Outcome is not done, nothing-done or unknown",
 		headOf(200, says("unknown")):     "<nil>",

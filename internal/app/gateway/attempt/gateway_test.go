@@ -37,7 +37,7 @@ const (
 	hold   = "scope: shared"
 	lease  = "scope: shared, mode: lease"
 	strict = "scope: shared, mode: strict"
-	github = "webhook: github, secret-env: SECRET"
+	github = "webhook: github, secret-env: SECRET, inbox: false"
 )
 
 const (

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -27,7 +28,7 @@ const (
 // Open returns an error if the store is unfit for inboxes. Any other error may pass, and Run tries again.
 func (set *Set) Open() error {
 	if err := set.heartbeat(set.enabled()); errors.Is(err, inbox.ErrUnfit) {
-		return err
+		return fmt.Errorf("%w. To do without an inbox, set inbox: false on each route with webhooks", err)
 	} else if errors.Is(err, context.DeadlineExceeded) { // the next call would wait as long
 		return nil
 	}
