@@ -59,7 +59,7 @@ func TestAnUnknownOutcomeCountsUntilItIsResolved(t *testing.T) {
 
 func TestAUserWhoMayNotSearchTrustsOnlyAnEmptyStore(t *testing.T) {
 	withFleet(t, func(f *fleet) {
-		rules := []string{"on", ">p", "~httpidem:*", "+dedup", "+limit", "+ping", "+info", "+exists", "(~hapax-gateways:* +get +set)"}
+		rules := []string{"on", ">p", "~httpidem:*", "+dedup", "+limit", "+get", "+set", "+ping", "+info", "+exists", "(~hapax-gateways:* +get +set)"}
 		require.NoError(f, f.rdb.ACLSetUser(f.Context(), "gateway", rules...).Err())
 		f.options.Username, f.options.Password = "gateway", "p"
 		g := f.restart(f.start("scope: authorization"), "scope: shared")

@@ -49,6 +49,10 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 		s.rt.largestResult.Note(len(got.Result))
 		s.rt.reads.Add(1)
 	}
+	// The attempt's outcome does not show this if a reconciler resolves the operation at once.
+	if x, ok := ctx.Value(exchangeKey{}).(*exchange); ok && got.Kind == operation.Unknown {
+		x.metUnknown.Store(true)
+	}
 	return got, err
 }
 

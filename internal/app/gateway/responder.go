@@ -61,6 +61,7 @@ func (w *responder) finishHeader(h http.Header) {
 		h["Content-Type"] = nil // net/http would guess one
 	}
 	delete(h, outcomeHeader)
+	delete(h, httpop.StampHeader)
 	if w.answersEarly() {
 		h.Set("Connection", "close")
 		w.conn.unread.Store(true)

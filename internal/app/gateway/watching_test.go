@@ -446,15 +446,16 @@ func TestAnUnprotectedRequestWithoutAnAnswer(t *testing.T) {
 	require.Equal(t, "unprotected /pay: 2", g.missed())
 }
 
-func TestCredentialsThatWillChangeWarnOnce(t *testing.T) {
+func TestCredentialsThatWillChangeWarnOnceWithoutAPointer(t *testing.T) {
 	t.Parallel()
 	token := func(life time.Duration) string {
-		claims := fmt.Appendf(nil, `{"sub":"annabel","exp":%d}`, time.Now().Add(life).Unix())
+		claims := fmt.Appendf(nil, `{"name":"annabel","exp":%d}`, time.Now().Add(life).Unix())
 		return "Authorization: Bearer eyJhbGciOiJIUzI1NiJ9." + base64.RawURLEncoding.EncodeToString(claims) + ".c2ln"
 	}
 	g := start(t, obeying(t, nil), `routes:
   - {upstream: UPSTREAM, path: /pay, scope: authorization}
   - {upstream: UPSTREAM, path: /named, scope: 'header:User'}
+  - {upstream: UPSTREAM, path: /chosen, scope: authorization, other-credentials: run}
   - {upstream: UPSTREAM, path: /quiet, scope: authorization, watch-retries: false}`)
 	g.pay("a", "Authorization: Bearer sk_test_1").is(t, 200, "")
 	g.pay("b", token(365*24*time.Hour)).is(t, 200, "")
@@ -462,6 +463,9 @@ func TestCredentialsThatWillChangeWarnOnce(t *testing.T) {
 	g.pay("d", token(time.Hour), "Status: 400").is(t, 400, "")
 	g.do("POST /named", "", "Idempotency-Key: e", token(time.Hour), ann).is(t, 200, "")
 	g.do("POST /quiet", "", "Idempotency-Key: f", token(time.Hour)).is(t, 200, "")
+	g.do("POST /chosen", "", "Idempotency-Key: i", token(time.Hour)).is(t, 200, "")
+	g.pay(uuid(1), token(time.Hour)).is(t, 200, "")
+	g.pay("j", jwtOf(`"sub":"annabel"`, time.Hour)).is(t, 200, "")
 	g.requireNothingMissed()
 	var both sync.WaitGroup
 	for _, key := range []string{"g", "h"} {
@@ -470,6 +474,6 @@ func TestCredentialsThatWillChangeWarnOnce(t *testing.T) {
 	both.Wait()
 	lines := g.watchLines()
 	require.Len(t, lines, 1)
-	require.Regexp(t, "a JWT that expires within a day.* route=/pay", lines[0])
+	require.Regexp(t, "a JWT that names no user and expires within a day.* route=/pay", lines[0])
 	require.NotRegexp(t, "annabel|eyJ|shared", lines[0])
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/httpidem"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -342,5 +343,28 @@ func TestCredentialsGoToNoOtherHost(t *testing.T) {
 	}), false).URL
 	if err := (&prober{Config: c}).begin(t.Context()); err != nil || counter.requests.Load() != 2 {
 		t.Errorf("%v after %d requests for the count", err, counter.requests.Load())
+	}
+}
+
+func TestTheGatewayMayRefuseOtherCredentials(t *testing.T) {
+	for name, want := range map[string]Verdict{"and nothing runs": Holds, "but it has run": Fails} {
+		inBubble(t, name, func(t *testing.T, s *shop) {
+			protected := protect(t, httpidem.MemoryHold(), "ietf", s)
+			got := s.probe(t, s.serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get("Account") != "bob" {
+					protected.ServeHTTP(w, r)
+					return
+				}
+				if want == Fails {
+					s.effects.Add(1)
+				}
+				refusal := httpop.IETF.Render(httpop.OtherCredentials)
+				w.WriteHeader(refusal.Status)
+				w.Write(refusal.Body)
+			}), true))
+			if !slices.Contains(got[want], "other-caller") {
+				t.Errorf("verdicts: %v", got)
+			}
+		})
 	}
 }

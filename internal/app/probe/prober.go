@@ -152,7 +152,12 @@ func (p *prober) visible() error {
 // outweigh any error of do: they are what the user most needs to know.
 func (p *prober) runs(ctx context.Context, want int64, do func() error) error {
 	grown, err := p.effects(ctx, do)
-	if want *= p.perRun; grown > want || grown < want && err == nil {
+	return checkGrowth(grown, want*p.perRun, err)
+}
+
+// checkGrowth takes the results of effects.
+func checkGrowth(grown, want int64, err error) error {
+	if grown > want || grown < want && err == nil {
 		return fails("the count of effects grew by %d, and must grow by %d", grown, want)
 	}
 	return err

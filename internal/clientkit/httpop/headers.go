@@ -75,7 +75,11 @@ func (c *Claim) NeverStores(status int, h http.Header) bool {
 func (s *Service) Result(r *stored.Response) []byte {
 	switch to := r.Header["Location"]; {
 	case s.NoBodies && isRedirect(r.Status) && to != nil: // without it, the request that follows would be a conflict
-		r = &stored.Response{Status: r.Status, Header: http.Header{"Location": to}}
+		kept := http.Header{"Location": to}
+		if stamp := r.Header[StampHeader]; stamp != nil {
+			kept[StampHeader] = stamp
+		}
+		r = &stored.Response{Status: r.Status, Header: kept}
 	case s.NoBodies, r.SizeBytes() > stored.MaxBytes:
 		r = &stored.Response{Status: r.Status, Reason: stored.TooLarge}
 	}

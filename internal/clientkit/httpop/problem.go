@@ -56,6 +56,11 @@ var (
 		"To get the response that counts, send the same request again with the same key.")
 )
 
+// OtherCredentials is the gateway's answer to a request that has ended with other credentials. hapax probe knows it by
+// the first words of its detail.
+var OtherCredentials = NotReplayable.With("This request was sent with other credentials before, and does not run again. " +
+	"Send it with those to get its response, or check whether it took effect before you try again with a new key.")
+
 // Problems has the problem for each outcome that is one.
 var Problems = map[operation.Outcome]Problem{
 	operation.InProgress: InProgress, operation.KeyReused: KeyReused, operation.OutcomeUnknown: OutcomeUnknown,

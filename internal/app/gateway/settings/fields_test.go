@@ -14,11 +14,17 @@ func TestSettingsForAnExistingAPI(t *testing.T) {
 
 		routes(keyed + "key-from: 'body:id|header:x-key', null-is-missing: true"): "",
 
-		routes(keyed + "key-from: 'body:id|header:Host'"):    "cannot use the header Host",
-		routes(keyed + "null-is-missing: true"):              "needs key-from",
-		routes(keyed + "key-from: id"):                       "must be body:FIELD",
-		routes(keyed + "key-from: 'body: id'"):               "must be body:FIELD",
-		routes(keyed + "compare-except: 'header:Date'"):      "must be body:FIELD",
+		routes(keyed + "key-from: 'body:id|header:Host'"): "cannot use the header Host",
+		routes(keyed + "null-is-missing: true"):           "needs key-from",
+		routes(keyed + "key-from: id"):                    "must be body:FIELD",
+		routes(keyed + "key-from: 'body: id'"):            "must be body:FIELD",
+		routes(keyed + "compare-except: 'header:Date'"):   "may differ anyway",
+		routes(keyed + "compare-except: 'header:X-Org'"):  "",
+		routes("scope: shared, other-credentials: run"):   "needs the scope authorization",
+
+		routes(keyed + "compare-except: 'header:x-org', compare-headers: X-Org"):   "compare-headers or the profile compares",
+		routes(keyed + "compare-except: 'header:Stripe-Account', profile: stripe"): "compare-headers or the profile compares",
+
 		routes(keyed + "key-from: 'body:a[*].id'"):           "must be one field",
 		routes(keyed + "key-from: 'body:a,body:b'"):          "must be one field",
 		routes(keyed + "key-from: 'body:id', key-header: K"): "replaces key-header",
@@ -62,6 +68,8 @@ func TestWhichChangeOfFieldsNeedsAConfirmation(t *testing.T) {
 		{plain, routes(except), "compare-except 'body:a|body:b' in place of ''"},
 		{except, routes(plain), "compare-except '' in place of 'body:a|body:b'"},
 		{except, routes(plain + ", compare-except: 'body:b,body:a,body:b'"), ""},
+		{except, routes(plain + ", compare-except: 'body:a,header:X-Org,body:b'"), ""},
+		{plain, routes(plain + ", compare-except: 'header:X-Org', other-credentials: run"), ""},
 		{plain, routes(plain + ", status-path: /ops"), ""},
 		{key, routes(key, hook), ""},
 		{key, routes(key, hook+", id: 'body:id'"), "requests to /h change between a route with scope and one with webhook"},

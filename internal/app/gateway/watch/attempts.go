@@ -47,7 +47,4 @@ func (rt *Route) Ended(a Attempt) {
 	case found.other.tag != 0 && a.Result != Failed:
 		rt.report(OtherCaller, r.Method, r.URL.EscapedPath(), found.other, e)
 	}
-	if rt.ByAuthorization && (a.Result == Stored || a.Result == NotRecorded) {
-		rt.warnOfCredentials(r.Header.Get("Authorization"), a.Arrived)
-	}
 }

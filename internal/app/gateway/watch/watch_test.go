@@ -2,7 +2,6 @@ package watch
 
 import (
 	"crypto/sha256"
-	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -61,26 +60,19 @@ func TestWhichKeysAreRandom(t *testing.T) {
 	}
 }
 
-func jwt(claims string) string {
-	return "eyJhbGciOiJIUzI1NiJ9." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".c2ln"
-}
-
 func TestWhichCredentialsWillChange(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1_800_000_000, 0)
 	for _, authorization := range []string{
-		"Bearer " + jwt(`{"exp":1800003600}`), "DPoP  " + jwt(`{"exp" : 1800086400.0}`), jwt(`{"exp":1.8e9}`),
-		"Bearer " + jwt(`{"a":"exp","pad":"`+strings.Repeat("x", 5000)+`","exp":1799999990}`),
 		"AWS4-HMAC-SHA256 Credential=a/20270104/eu/s3/aws4_request, Signature=0", `OAuth oauth_nonce="1", oauth_signature="a"`, `digest nonce="1"`,
 	} {
-		require.NotEmpty(t, changing(authorization, now), authorization)
+		require.NotEmpty(t, changing(authorization, time.Time{}, now), authorization)
 	}
-	for _, authorization := range []string{
-		"", "Digest", "Bearer sk_test_1", "Basic YW5uOnNlY3JldA==", "OAuth y0_token", "Bearer SG.abc.def", "Bearer ey.%.x", "Bearer ey..",
-		"Bearer " + jwt(`{"exp":1800086401}`), "Bearer " + jwt(`{"sub":"ann"}`), "Bearer " + jwt(`{"exp":1}`), "Bearer " + jwt(`{"exp"`),
-		"Bearer " + jwt(`{"trial":{"exp":1800003600},"exp":1900000000}`),
-	} {
-		require.Empty(t, changing(authorization, now), authorization)
+	for _, authorization := range []string{"", "Digest", "Bearer sk_test_1", "Basic YW5uOnNlY3JldA==", "OAuth y0_token"} {
+		require.Empty(t, changing(authorization, time.Time{}, now), authorization)
+	}
+	for left, want := range map[time.Duration]bool{-10 * time.Second: true, 24 * time.Hour: true, 24*time.Hour + time.Second: false, -48 * time.Hour: false} {
+		require.Equal(t, want, changing("Bearer a.b.c", now.Add(left), now) != "", left)
 	}
 }
 
@@ -162,9 +154,8 @@ func TestTheLogGetsTenLinesASecond(t *testing.T) {
 }
 
 func TestAnAttemptCostsNoAllocation(t *testing.T) {
-	rt, a := newRoute(Settings{ByAuthorization: true}), attemptOf("ann", 1)
-	a.Request, a.Result = payment.Clone(t.Context()), NotRecorded
-	a.Request.Header.Set("Authorization", "Bearer "+jwt(`{"role":"service","iss":"https://login.example.com/","exp":99999999999}`))
+	rt, a := newRoute(Settings{}), attemptOf("ann", 1)
+	a.Result = NotRecorded
 	require.Zero(t, testing.AllocsPerRun(100, func() { rt.Ended(a) }))
 	require.Empty(t, rt.log.String())
 }

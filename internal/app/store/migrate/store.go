@@ -109,6 +109,11 @@ func (m migration) Values() store.Values { return values{m.Store.Values(), m.old
 
 func (m values) Old() store.Values { return m.old }
 
+// Pointers are in both stores, because gateways with only the old or only the new store can run beside this one.
+func (m migration) Pointers() []store.Pointers {
+	return append(m.old.Pointers(), m.Store.Pointers()...)
+}
+
 func (m migration) HasRecords(ctx context.Context, prefix string) (bool, error) {
 	found, err := m.old.HasRecords(ctx, prefix)
 	if found || err != nil {

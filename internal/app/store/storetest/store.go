@@ -18,6 +18,11 @@ func RunStore(t *testing.T, s store.Store) {
 	require.NoError(t, s.Probe(t.Context(), "shop:"))
 	require.NoError(t, s.Ping(t.Context()))
 	t.Run("values", func(t *testing.T) { swaps(t, s.Values()) })
+	t.Run("pointers", func(t *testing.T) {
+		for _, in := range s.Pointers() {
+			swapsForAWhile(t, in)
+		}
+	})
 	t.Run("locks and quotas", func(t *testing.T) { locksAndQuotas(t, s) })
 	t.Run("an unknown outcome", func(t *testing.T) { unknownOutcome(t, s) })
 	t.Run("our own records", func(t *testing.T) { ownRecords(t, s) })
@@ -36,6 +41,28 @@ func swaps(t *testing.T, values store.Values) {
 		require.NoError(t, err)
 		require.Equal(t, step.want, string(found))
 	}
+}
+
+func swapsForAWhile(t *testing.T, in store.Pointers) {
+	const key = "shop:sent:1"
+	swap := func(old, value string, ttl time.Duration) string {
+		has, err := in.SwapFor(t.Context(), key, []byte(old), []byte(value), ttl)
+		require.NoError(t, err)
+		return string(has)
+	}
+	get := func() string {
+		found, err := in.Get(t.Context(), key)
+		require.NoError(t, err)
+		return string(found)
+	}
+	for _, step := range [][3]string{{"x", "a", ""}, {"", "a\x00\xff", "a\x00\xff"}, {"", "b", "a\x00\xff"}, {"x", "b", "a\x00\xff"}, {"a\x00\xff", "b", "b"}, {"a\x00\xff", "b", "b"}} {
+		require.Equal(t, step[2], swap(step[0], step[1], time.Hour))
+		require.Equal(t, step[2], get())
+	}
+	require.Equal(t, "b", swap("b", "b", time.Millisecond))
+	require.Eventually(t, func() bool { return get() == "" }, 2*time.Minute, time.Millisecond)
+	require.Empty(t, swap("b", "c", time.Hour))
+	require.Equal(t, "c", swap("", "c", time.Hour))
 }
 
 func locksAndQuotas(t *testing.T, s store.Store) {
