@@ -82,7 +82,7 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 			return nil, err
 		}
 		defer db.stop()
-		line = append(line, "--store", db.url())
+		line = append(line, "--store", db.url(), "--service", "bench")
 	} else {
 		line = append(line, "--dir", "data")
 	}

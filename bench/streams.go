@@ -100,7 +100,7 @@ func onNewStreamer(c contender, measure func(context.Context, *streamer) (float6
 	defer service.Close()
 	s.client = service.Client()
 	s.gateway, err = startProxy(filepath.Join(filepath.Dir(c.binary), "hapax"), "gateway", "--listen", "ADDRESS", "--dir", "data",
-		"--upstream", service.URL, "--scope", "shared", "--stream", "--new-keys", "about 6000000/1m")
+		"--upstream", service.URL, "--scope", "shared", "--stream", "--stream-format", "http", "--new-keys", "about 6000000/1m")
 	if err != nil {
 		return 0, err
 	}

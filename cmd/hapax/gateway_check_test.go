@@ -32,9 +32,9 @@ func TestCheckConfigWarnsOfAStoreThatHoldsNoRecord(t *testing.T) {
 	require.Regexp(t, `^warning: .*gateway.yaml:1: max-store-memory is only 17 bytes.*\nthe configuration is valid\n$`, checkConfig(t, config))
 }
 
-func TestCheckConfigWarnsOfAScopeThatReplacesAnother(t *testing.T) {
+func TestCheckConfigRefusesAScopeThatReplacesAnother(t *testing.T) {
 	for flags, want := range map[string]string{
-		"--scope header:User --scope header:Org":            `^warning: --scope is given more than once.*jwt:sub,org_id\nthe configuration is valid\n$`,
+		"--scope header:User --scope header:Org":            `--scope is given more than once.*Keep --scope header:Org.*jwt:sub,org_id`,
 		"--scope header:User --scope header:User":           `^the configuration is valid\n$`,
 		"--scope header:User --retention 1h --retention 2h": `^the configuration is valid\n$`,
 	} {
@@ -43,7 +43,7 @@ func TestCheckConfigWarnsOfAScopeThatReplacesAnother(t *testing.T) {
 		root.SetArgs(strings.Fields("gateway --check-config --upstream http://127.0.0.1:3000 " + flags))
 		root.SetOut(&out)
 		root.SetErr(&out)
-		require.Zero(t, execute(t.Context(), root))
+		require.Equal(t, strings.Contains(want, "is valid"), execute(t.Context(), root) == 0, flags)
 		require.Regexp(t, want, out.String())
 	}
 }

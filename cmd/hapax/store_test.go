@@ -13,7 +13,7 @@ import (
 
 func TestAnEmptyVariableSelectsNoStore(t *testing.T) {
 	socket := "unix://" + filepath.Join(t.TempDir(), "none")
-	gateway := []string{"gateway", "--check-config", "--upstream", "http://127.0.0.1:1", "--scope", "authorization"}
+	gateway := []string{"gateway", "--check-config", "--upstream", "http://127.0.0.1:1", "--scope", "authorization", "--service", "shop"}
 	run := func(args ...string) (code int, said string) {
 		var out strings.Builder
 		root := newRoot()

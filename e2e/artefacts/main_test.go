@@ -77,7 +77,7 @@ func payThroughGateway(t *testing.T, server *harness.WebProgram, hapax ...string
 	t.Helper()
 	service, port := harness.NewCountingService(t), testserver.FreePort(t)
 	gateway := harness.StartWebProgram(t, t.TempDir(), port, append(hapax,
-		"gateway", "--listen", "127.0.0.1:"+port, "--upstream", service.URL, "--scope", "shared", "--store", "redis://"+server.Addr)...)
+		"gateway", "--listen", "127.0.0.1:"+port, "--upstream", service.URL, "--scope", "shared", "--service", "shop", "--store", "redis://"+server.Addr)...)
 	for range 2 {
 		status, body := harness.Post(gateway.URL()+"/payments", "order-7")
 		harness.WantEqual(t, 200, status)

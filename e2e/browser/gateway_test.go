@@ -13,7 +13,7 @@ import (
 func TestAStreamInABrowser(t *testing.T) {
 	t.Parallel()
 	b, model := newBrowser(t), harness.StartModel(t, nil)
-	g := harness.StartGateway(t, "--upstream", model.URL, "--scope", "shared", "--stream")
+	g := harness.StartGateway(t, "--upstream", model.URL, "--scope", "shared", "--stream", "--stream-format", "http")
 	b.open(model.URL) // another origin than the gateway's
 	fetch := func(key string) {
 		b.eval(fmt.Sprintf(`window.text = window.end = "", fetch(%q, {method: "POST", headers: {"Idempotency-Key": %q}}).then(async r => {

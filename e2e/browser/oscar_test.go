@@ -133,7 +133,7 @@ const receipt = "Your order has been placed"
 
 func TestOscar(t *testing.T) {
 	const (
-		byDigest = "key-from: digest, retention: 1h, scope: 'cookie:sessionid', compare-except: ['form:csrfmiddlewaretoken']"
+		byDigest = "key-from: digest, methods: POST, retention: 1h, scope: 'cookie:sessionid', compare-except: ['form:csrfmiddlewaretoken']"
 		byToken  = "key-from: 'form:csrfmiddlewaretoken', wait: 10m, scope: "
 	)
 	shop, window := startOscar(t), sharedBrowser(t)

@@ -30,7 +30,7 @@ func TestGatewayHealthCheck(t *testing.T) {
 		{nil, 0},
 		{[]string{"--tls-cert", certificates.Path("server.crt"), "--tls-key", certificates.Path("server.key")}, 0},
 		{admin, 0},
-		{append(admin, "--store", "redis://127.0.0.1:"+testserver.FreePort(t)), 1}, // it has never seen its store
+		{append(admin, "--service", "shop", "--store", "redis://127.0.0.1:"+testserver.FreePort(t)), 1}, // it has never seen its store
 	} {
 		port := testserver.FreePort(t)
 		args := append([]string{"gateway", "--listen", "127.0.0.1:" + port, "--upstream", service.URL, "--scope", "shared"}, c.flags...)

@@ -15,7 +15,7 @@ import (
 func startStreamingUnder(t *testing.T, limited ...string) (*harness.Model, *harness.WebProgram) {
 	m, port := harness.StartModel(t, nil), testserver.FreePort(t)
 	return m, harness.StartWebProgram(t, t.TempDir(), port, append(limited, harness.HapaxProgram(t), "gateway", "--listen", "127.0.0.1:"+port,
-		"--upstream", m.URL, "--scope", "shared", "--stream", "--max-operations", "2000", "--max-wait", "1h")...)
+		"--upstream", m.URL, "--scope", "shared", "--stream", "--stream-format", "http", "--max-operations", "2000", "--max-wait", "1h")...)
 }
 
 // openStreams opens streams whose keys are their numbers, and reads their padding.

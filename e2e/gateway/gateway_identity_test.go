@@ -26,7 +26,7 @@ func storeIDOf(t *testing.T, args ...string) string {
 
 func refusesToStart(t *testing.T, want string, args ...string) {
 	t.Helper()
-	g := exec.Command(harness.HapaxProgram(t), append([]string{"gateway", "--listen", "127.0.0.1:0"}, args...)...)
+	g := exec.Command(harness.HapaxProgram(t), append([]string{"gateway", "--listen", "127.0.0.1:0"}, harness.WithService(args...)...)...)
 	g.Dir, g.Env = t.TempDir(), harness.CleanEnv()
 	if out, _ := g.CombinedOutput(); g.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), want) {
 		t.Errorf("exit code %d, want 1 with %q:\n%s", g.ProcessState.ExitCode(), want, out)

@@ -71,7 +71,7 @@ func TestGatewayStartsBeforeItsStore(t *testing.T) {
 	if code := inbox.Wait(); code != 1 || !strings.Contains(inbox.Log.String(), "would evict events") {
 		t.Errorf("with a store that is unfit for the inbox, the exit code is %d", code)
 	}
-	refused := exec.Command(harness.HapaxProgram(t), append([]string{"gateway", "--listen", "127.0.0.1:0"}, args("wrong")...)...)
+	refused := exec.Command(harness.HapaxProgram(t), append([]string{"gateway", "--listen", "127.0.0.1:0"}, harness.WithService(args("wrong")...)...)...)
 	if out, err := refused.CombinedOutput(); err == nil || !strings.Contains(string(out), "WRONGPASS") {
 		t.Errorf("with a wrong password for a store that runs: %v\n%s", err, out)
 	}

@@ -88,7 +88,7 @@ func TestLlamaWhileItLoads(t *testing.T) {
 	model := filepath.Join(t.TempDir(), "model.gguf")
 	harness.WantEqual(t, nil, syscall.Mkfifo(model, 0o600)) // nobody writes to it, so the load never ends
 	llama := launchLlama(t, model)
-	byDefault, advised := startBeforeLlama(t, llama.URL(), "--stream"), startBeforeLlama(t, llama.URL(), "--stream", "--nothing-done-on", "503")
+	byDefault, advised := startBeforeLlama(t, llama.URL(), "--stream", "--stream-format", "http"), startBeforeLlama(t, llama.URL(), "--stream", "--stream-format", "http", "--nothing-done-on", "503")
 	for _, g := range []*harness.WebProgram{byDefault, advised} {
 		harness.WantText(t, "the first answer", generate(g, chatPath, shortChat, "k").Body, "Loading model")
 	}

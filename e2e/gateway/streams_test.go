@@ -15,7 +15,7 @@ import (
 const wholeStream = harness.FirstEvent + harness.LastEvents
 
 func startStreaming(t *testing.T, m *harness.Model, flags ...string) *harness.WebProgram {
-	return harness.StartGateway(t, append([]string{"--upstream", m.URL, "--scope", "shared", "--stream", "--lease", "10m", "--wait", "0s"}, flags...)...)
+	return harness.StartGateway(t, append([]string{"--upstream", m.URL, "--scope", "shared", "--stream", "--stream-format", "http", "--lease", "10m", "--wait", "0s"}, flags...)...)
 }
 
 func openStream(t *testing.T, g *harness.WebProgram, key string) harness.Stream {
@@ -136,7 +136,7 @@ func TestStreamsOverTLS(t *testing.T) {
 func TestStreamsBetweenTwoNginx(t *testing.T) {
 	t.Parallel()
 	m, behind, front, plain := harness.StartModel(t, nil), testserver.FreePort(t), testserver.FreePort(t), testserver.FreePort(t)
-	g := harness.StartGateway(t, "--upstream", "http://127.0.0.1:"+behind, "--scope", "shared", "--stream")
+	g := harness.StartGateway(t, "--upstream", "http://127.0.0.1:"+behind, "--scope", "shared", "--stream", "--stream-format", "http")
 	recipe, dir := harness.GuideBlock(t, "gateway-streams.md", "nginx", 0, "8080", g.Port), t.TempDir()
 	file := harness.SaveFile(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; pid nginx.pid; events {}
 		http {

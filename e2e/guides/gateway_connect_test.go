@@ -141,7 +141,7 @@ func tryConnect(t *testing.T, p connectPair) {
 		return harness.StartGateway(t, append(flags, "--upstream", p.url, "--scope", "shared")...).URL()
 	}
 	plain, rules, hasty := start(), start("--grpc-rules"), start("--grpc-rules", "--timeout", "20ms", "--max-wait", "1h")
-	live := start("--grpc-rules", "--stream")
+	live := start("--grpc-rules", "--stream", "--stream-format", "http")
 	const tooLarge, limited, stuck = "resource_exhausted: message size", "resource_exhausted: refuse", "failed_precondition: "
 	for i, c := range []struct {
 		gateway, protocol, method, order string

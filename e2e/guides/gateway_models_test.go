@@ -140,7 +140,7 @@ func TestSSEStarletteEndsHalfAStreamNormallyAtSIGTERM(t *testing.T) {
 	source, _ := filepath.Abs("python/gateway_sse.py")
 	port := testserver.FreePort(t)
 	service := harness.StartWebProgram(t, t.TempDir(), port, sdk.command[0], source, port)
-	with, without := startStreamsPage(t, service.URL()), startStreamsPage(t, service.URL(), "stream-format:", "#")
+	with, without := startStreamsPage(t, service.URL()), startStreamsPage(t, service.URL(), "stream-format: openai", "stream-format: http")
 	_, checked := sdk.begin(with.Addr, "k")
 	_, unchecked := sdk.begin(without.Addr, "k")
 	service.Signal(syscall.SIGTERM)

@@ -17,7 +17,7 @@ func TestGatewayWithTheSendersPackages(t *testing.T) {
 	if err := os.WriteFile(hexKey, fmt.Appendf(nil, "ADYEN_KEY=\"%X\"\r\n", harness.WebhookSecret), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	routes := []string{fmt.Sprintf("upstream: %q, path: /adyen, webhook: adyen, secret-file: %q", service.URL(), hexKey)}
+	routes := []string{fmt.Sprintf("upstream: %q, path: /adyen, webhook: adyen, id-version: 1, secret-file: %q", service.URL(), hexKey)}
 	for _, sender := range []string{"stripe", "github", "standard", "shopify", "slack", "twilio"} {
 		routes = append(routes, fmt.Sprintf("upstream: %q, path: /%s, webhook: %[2]s, secret-env: SECRET, inbox: false", service.URL(), sender))
 	}

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -76,10 +77,21 @@ func HapaxProgram(t *testing.T) string {
 	return bin
 }
 
+// ServiceName is the setting service of the gateways on a shared store, unless their test names another.
+const ServiceName = "shop"
+
+// WithService adds the flag that a gateway with --store needs. A later --service, or a route's own name, wins.
+func WithService(args ...string) []string {
+	if !slices.Contains(args, "--store") {
+		return args
+	}
+	return append([]string{"--service", ServiceName}, args...)
+}
+
 func StartGateway(t *testing.T, args ...string) *WebProgram {
 	t.Helper()
 	bin, port := HapaxProgram(t), testserver.FreePort(t)
-	return StartWebProgram(t, t.TempDir(), port, append([]string{bin, "gateway", "--listen", "127.0.0.1:" + port}, args...)...)
+	return StartWebProgram(t, t.TempDir(), port, append([]string{bin, "gateway", "--listen", "127.0.0.1:" + port}, WithService(args...)...)...)
 }
 
 // StartService runs a service in "node" or "python3" that notes each request's body in a file.

@@ -187,7 +187,7 @@ func TestChartExplainsBadValues(t *testing.T) {
 		{"gateway-own", "gateway.env[0].name=HAPAX_STORE", "Remove it from gateway.env"},
 		{"gateway-postgres", "gateway.secrets={stripe}", "/secrets/old.stripe/signing-secret. Add"},
 		{"gateway-postgres", "externalStore.secret=", "needs externalStore.secret"},
-		{"gateway-one-node", "gateway.config.routes[0].reconcile=/r", "needs service"},
+		{"gateway-one-node", "gateway.config.service=", "needs service"},
 		{"one-node", "gateway.enabled=true", "at least one route"},
 		{"gateway-own", "gateway.autoscaled=true", "allows only one gateway"},
 		{"gateway-own", "gateway.config.routes[0].audience=123456789012345678", "Put it in quotes"},

@@ -157,7 +157,7 @@ func (k *kubelet) awaitReply(pod, port, want string, command ...string) {
 // gatewayValues returns the flag for two gateways in front of the service.
 func (k *kubelet) gatewayValues(service *harness.CountingService) string {
 	return " --values=" + harness.CreateFile(k.t, filepath.Join(k.dir, "values.yaml"), fmt.Sprintf(
-		"gateway: {enabled: true, config: {stop-delay: 0s, routes: [{upstream: %q, scope: shared, new-keys: off}]}}", service.URL))
+		"gateway: {enabled: true, config: {stop-delay: 0s, service: shop, routes: [{upstream: %q, scope: shared, new-keys: off}]}}", service.URL))
 }
 
 func (k *kubelet) pay(gateway *pod, key string, status int) {

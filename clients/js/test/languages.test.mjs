@@ -55,6 +55,8 @@ async function gateway(t, upstream, mode) {
       'gateway',
       '--store',
       server.url,
+      '--service',
+      'shop',
       '--listen',
       `${host}:${port}`,
       '--mode',

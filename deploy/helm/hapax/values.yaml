@@ -60,13 +60,13 @@ gateway:
   # The file of hapax gateway --config, without listen and admin. A change restarts the gateways one by one.
   config:
     # upgrade-marks: false # saves records in a new store. For an older store, see docs/operating/upgrading.md
+    # service: shop # required, unless store is own. The same name in all gateways of this service
     routes: []
     # - upstream: http://shop:3000
     #   path: /webhooks/stripe
     #   webhook: stripe
     #   secret-file: /secrets/stripe/signing-secret
     #   inbox: true
-    #   service: shop # the same name in all gateways of this service
   # Names of Secrets. Each key becomes the file /secrets/NAME/KEY, which the gateway reads again when it changes.
   secrets: []
   env: [] # as in a container, such as [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318"}]

@@ -18,4 +18,5 @@ gateway:
       - upstream: http://127.0.0.1:1
         path: /stripe
         webhook: stripe
+        service: shop
         secret-file: [/secrets/stripe/signing-secret, /secrets/old.stripe/signing-secret]

@@ -104,7 +104,7 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		{"webhook", github, custom, hook, getsAnotherID},
 		{"id", github, github + ", id: digest", hook, getsAnotherID},
 		{"id", github + ", id: 'body:id'", github + ", id: 'body:id|digest'", hook, keepsItsID},
-		{"id-version", adyen, adyen + ", id-version: 2", recapture, getsAnotherID},
+		{"id-version", adyen + ", id-version: 1", adyen + ", id-version: 2", recapture, getsAnotherID},
 
 		{"compare-headers", shared, shared + ", compare-headers: Tenant", pay, mismatches},
 		{"compare-headers", shared + ", profile: stripe", shared + ", profile: stripe, compare-headers: Tenant", pay, mismatches.withStatus(400)},

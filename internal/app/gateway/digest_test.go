@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	byDigest = perUser + ", key-from: digest, retention: 1h"
-	byCookie = "scope: 'cookie:sid', key-from: digest, retention: 1h"
+	byDigest = perUser + ", key-from: digest, methods: [POST, PATCH], retention: 1h"
+	byCookie = "scope: 'cookie:sid', key-from: digest, methods: [POST, PATCH], retention: 1h"
 )
 
 func (g *running) operationsOf(caller string) []ops.Operation {
@@ -133,7 +133,7 @@ func TestARepeatRunsAfterTheRetention(t *testing.T) {
 		"Say: unknown": time.Hour,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			g := startInBubble(t, s, nil, oneRoute(perUser+", key-from: digest, retention: 1m, upstream-probe: false"))
+			g := startInBubble(t, s, nil, oneRoute(perUser+", key-from: digest, methods: [POST, PATCH], retention: 1m, upstream-probe: false"))
 			before := s.runs.Load()
 			runsAfter := func(pause time.Duration) int64 {
 				time.Sleep(pause)
@@ -154,7 +154,7 @@ func TestARepeatRunsAfterTheRetention(t *testing.T) {
 func TestARetryWithoutAKeyJoinsItsStream(t *testing.T) {
 	t.Parallel()
 	s := newGenerator(t)
-	g := start(t, s.service, oneRoute(byDigest+", stream: true, stream-join: true"))
+	g := start(t, s.service, oneRoute(byDigest+", stream: true, stream-format: http, stream-join: true"))
 	chat := func(user string) *http.Response {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, g.url+"/chat", strings.NewReader("hi"))
 		require.NoError(t, err)

@@ -33,7 +33,7 @@ func TestAnErasedOperationDoesNotRunAgain(t *testing.T) {
 		{"scope: shared", []string{"Idempotency-Key: k"}, 409, "not-replayable"},
 		{"scope: shared, mode: lease", []string{"Idempotency-Key: k"}, 409, "not-replayable"},
 		{github, signed("1", "{}"), 200, ""},
-		{"webhook: adyen, secret-file: " + hexSecret, adyen, 409, "not-replayable"},
+		{"webhook: adyen, id-version: 1, secret-file: " + hexSecret, adyen, 409, "not-replayable"},
 	} {
 		s, store := newService(t, nil), newStore(t)
 		g := startOn(t, store, s.URL, oneRoute(c.route))

@@ -169,7 +169,7 @@ func newGateway(t *testing.T, options *redis.Options, upstream, file string) *ru
 	path := filepath.Join(t.TempDir(), "gateway.yaml")
 	require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(file, "UPSTREAM", `"`+upstream+`"`)), 0o600))
 	config, err := settings.Read(settings.Input{
-		File: path, Flags: map[string][]string{"listen": {"127.0.0.1:0"}}, Getenv: func(string) string { return secret },
+		File: path, Flags: map[string][]string{"listen": {"127.0.0.1:0"}, "service": {"shop"}}, Getenv: func(string) string { return secret },
 	})
 	require.NoError(t, err)
 	options.ContextTimeoutEnabled, options.DialerRetries, options.MaxRetries = true, 1, -1

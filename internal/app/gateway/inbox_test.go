@@ -127,7 +127,11 @@ func TestEachSendersEventIsSignedAgain(t *testing.T) {
 			_, err := strict.Load().Verify(r, body, time.Now())
 			verified <- err
 		})
-		g := startOn(t, store, s.URL, oneRoute("inbox: true, tolerance: 2h, prefix: "+name+", webhook: "+name+", secret-file: "+file))
+		route := "inbox: true, tolerance: 2h, prefix: " + name + ", webhook: " + name + ", secret-file: " + file
+		if name == "adyen" {
+			route += ", id-version: 2"
+		}
+		g := startOn(t, store, s.URL, oneRoute(route))
 		v := *g.config.Routes[0].Webhook
 		v.Tolerance = 10 * time.Minute
 		strict.Store(&v)

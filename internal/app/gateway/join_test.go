@@ -64,7 +64,7 @@ func TestARetryJoinsTheRunningStream(t *testing.T) {
 }
 
 func TestOnlyTheSameRequestOfTheSameCallerJoins(t *testing.T) {
-	withStreams(t, "scope: authorization, stream: true, stream-join: true, timeout: 1h, wait: 0s", func(t *testing.T, s *generator, g *running) {
+	withStreams(t, "scope: authorization, stream: true, stream-format: http, stream-join: true, timeout: 1h, wait: 0s", func(t *testing.T, s *generator, g *running) {
 		begin := func(caller, body string) *http.Response {
 			r, _ := http.NewRequest(http.MethodPost, g.url+"/pay", strings.NewReader(body))
 			r.Header = http.Header{"Idempotency-Key": {"k"}, "Authorization": {caller}}
@@ -138,7 +138,11 @@ func TestAFollowerEndsNormallyOnlyIfTheStreamIsStored(t *testing.T) {
 		}, 201, "run 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withStreams(t, joinable+c.settings, func(t *testing.T, s *generator, g *running) {
+			route := joinable + c.settings
+			if name == "stream-end" {
+				route = anyStream + ", stream-join: true" + c.settings
+			}
+			withStreams(t, route, func(t *testing.T, s *generator, g *running) {
 				first := g.beginStream("k")
 				s.deliver(t, first, "a")
 				follower := g.join("k", "a")
@@ -210,7 +214,7 @@ func (s gatedClaims) Claim(ctx context.Context, q *operation.Request, a operatio
 func TestARequestThatHasGot504DoesNotJoin(t *testing.T) {
 	t.Parallel()
 	silent, _, wake := silentService(t, nil)
-	g := startImpatient(t, newStore(t), silent, oneRoute(shared+", stream: true, stream-join: true, timeout: 20ms, max-wait: 1h, wait: 1h"))
+	g := startImpatient(t, newStore(t), silent, oneRoute(shared+", stream: true, stream-format: http, stream-join: true, timeout: 20ms, max-wait: 1h, wait: 1h"))
 	turns := make(chan struct{}, 1)
 	turns <- struct{}{}
 	wrapStore(g.firstRoute(), func(store operation.Store) operation.Store { return gatedClaims{store, turns} })

@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // byKey is a reconciler that answers with the word and the status that are in the operation's key.
@@ -101,6 +103,19 @@ func TestTheBackgroundAsksOnlyTheRoutesOwnReconciler(t *testing.T) {
 	})
 }
 
+// unnamed marks a route whose attempts look like those of v0.14 without the setting service.
+const unnamed = ", service: none"
+
+func startNamedOrNot(t *testing.T, store *testserver.Server, upstream, file string) *running {
+	g := newGateway(t, &redis.Options{Addr: store.Addr, ReadTimeout: patience, DialTimeout: patience}, upstream, file)
+	if origin := &g.firstRoute().service.Origin; strings.Contains(file, unnamed) {
+		const noName = "00000000"
+		*origin = noName + (*origin)[len(noName):]
+	}
+	g.runPatiently()
+	return g
+}
+
 // Two services share a store and a prefix, and have the same routes.
 func TestTheBackgroundAsksOnlyAboutItsOwnService(t *testing.T) {
 	t.Parallel()
@@ -109,16 +124,15 @@ func TestTheBackgroundAsksOnlyAboutItsOwnService(t *testing.T) {
 		first, second string
 		asks          bool
 	}{
-		"no names":   {"", "", false},
+		"a new name": {unnamed, ", service: shop", false},
 		"two names":  {", service: shop", ", service: bank", false},
-		"one named":  {"", ", service: bank", false},
 		"same names": {", service: shop", ", service: shop", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var askedFirst, askedSecond sync.Map
 			store, service := newStore(t), obeying(t, byKey(&askedFirst))
-			first := startOn(t, store, service.URL, oneRoute(route+c.first))
+			first := startNamedOrNot(t, store, service.URL, oneRoute(route+c.first))
 			first.Gateway.stop() // ends the background, but not the port
 			first.pay("nothing-done/200", "Say: unknown")
 			second := startOn(t, store, obeying(t, byKey(&askedSecond)).URL, oneRoute(route+c.second))
@@ -146,15 +160,13 @@ func TestARetryAsksOnlyAboutItsOwnService(t *testing.T) {
 		sameUpstream  bool
 		logs          string
 	}{
-		"no-names":         {own, own, false, "another upstream and another reconcile.*set service"},
-		"no-reconciler":    {"", own, false, "another upstream and another reconcile"},
-		"one-name":         {own + ", service: shop", own, false, "another upstream and another reconcile"},
+		"no-reconciler":    {unnamed, own, false, "another upstream and another reconcile"},
+		"all-new":          {own + unnamed, own, false, "another upstream and another reconcile"},
 		"two-names":        {common + ", service: shop", common + ", service: bank", true, "another service name.*its own prefix"},
 		"same-names":       {own + ", service: shop", own + ", service: shop", false, asks},
-		"same-settings":    {own, own, true, asks},
-		"a-new-name":       {own, own + ", service: shop", true, warns},
-		"a-new-reconciler": {"", own, true, warns},
-		"a-new-upstream":   {common, common, false, warns},
+		"a-new-name":       {own + unnamed, own, true, warns},
+		"a-new-reconciler": {unnamed, own, true, warns},
+		"a-new-upstream":   {common + unnamed, common, false, warns},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -162,7 +174,7 @@ func TestARetryAsksOnlyAboutItsOwnService(t *testing.T) {
 				return oneRoute("scope: shared, prefix: " + name + strings.Replace(settings, ", reconcile:", ", reconcile-after: 10ms, reconcile:", 1))
 			}
 			s := obeying(t, byKey(new(sync.Map)))
-			first := startOn(t, store, s.URL, route(c.first))
+			first := startNamedOrNot(t, store, s.URL, route(c.first))
 			if !c.sameUpstream {
 				s = obeying(t, byKey(new(sync.Map)))
 			}

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	streamed = shared + ", stream: true, timeout: 1h"
+	anyStream = shared + ", stream: true, timeout: 1h" // it still needs an ending
+	streamed  = anyStream + ", stream-format: http"
 
 	// These parts make a generator end its response, or break it off.
 	endPart, crashPart = "end", "crash"
@@ -226,7 +227,7 @@ func TestAStreamThatIsNotKeptStillArrivesWhole(t *testing.T) {
 }
 
 func TestTheHeadOfAStreamEndsTheTimeout(t *testing.T) {
-	withStreams(t, shared+", stream: true, timeout: 300ms, max-wait: 1h", func(t *testing.T, s *generator, g *running) {
+	withStreams(t, shared+", stream: true, stream-format: http, timeout: 300ms, max-wait: 1h", func(t *testing.T, s *generator, g *running) {
 		res := g.beginStream("k")
 		time.Sleep(2 * g.firstRoute().Timeout)
 		s.send("whole", endPart)
@@ -238,7 +239,7 @@ func TestTheHeadOfAStreamEndsTheTimeout(t *testing.T) {
 }
 
 func TestMaxWaitBreaksAStream(t *testing.T) {
-	withStreams(t, shared+", stream: true, timeout: 300ms, max-wait: 300ms", func(t *testing.T, _ *generator, g *running) {
+	withStreams(t, shared+", stream: true, stream-format: http, timeout: 300ms, max-wait: 300ms", func(t *testing.T, _ *generator, g *running) {
 		if res := g.beginStream("k"); res.StatusCode < 500 { // on a busy machine, even the head can be late
 			requireBreak(t, res, "")
 			g.payWhenEnded("k").is(t, 409, "outcome-unknown")
@@ -254,7 +255,7 @@ func TestAStreamThatBeginsAfterTheTimeoutIsOnlyStored(t *testing.T) {
 		<-late.Done()
 		fmt.Fprint(w, longText)
 	})
-	g := start(t, s, oneRoute(shared+", stream: true, timeout: 10ms, max-wait: 1h"))
+	g := start(t, s, oneRoute(shared+", stream: true, stream-format: http, timeout: 10ms, max-wait: 1h"))
 	g.useHTTP2() // a write after the 504 would panic
 	g.pay("k").is(t, 504, "still-running")
 	begin()

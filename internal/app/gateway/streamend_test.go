@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	withEnd  = streamed + `, stream-end: '^data: \[DONE\]$'`
+	withEnd  = anyStream + `, stream-end: '^data: \[DONE\]$'`
 	lastLine = "\ndata: [DONE]\n\n"
 )
 
@@ -52,7 +52,7 @@ func TestAnErrorEventIsStoredExceptInLeaseMode(t *testing.T) {
 	const errorEvent = `data: {"error":{"message":"context size exceeded"}}` + "\n\n"
 	for _, mode := range []string{"hold", "strict", "lease"} {
 		t.Run(mode, func(t *testing.T) {
-			withStreams(t, streamed+", stream-format: openai, wait: 0s, mode: "+mode, func(t *testing.T, s *generator, g *running) {
+			withStreams(t, anyStream+", stream-format: openai, wait: 0s, mode: "+mode, func(t *testing.T, s *generator, g *running) {
 				res := g.beginStream("k")
 				s.send(errorEvent, endPart, errorEvent+lastLine, endPart)
 				if mode != "lease" {

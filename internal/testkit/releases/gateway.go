@@ -100,7 +100,7 @@ func (g Gateway) serve(ctx context.Context, service http.Handler, use func(gatew
 	defer behind.Close()
 	config, err := os.ReadFile(filepath.Join(g.Dir, gatewayConfig))
 	filled := filepath.Join(g.Dir, "running.yaml")
-	edited := strings.NewReplacer(append(edits, "SERVICE", behind.URL)...).Replace(string(config))
+	edited := strings.NewReplacer(append(edits, "SERVICE", behind.URL)...).Replace(withChoices(string(config)))
 	if err = errors.Join(err, os.WriteFile(filled, []byte(edited), 0o600)); err != nil {
 		return err
 	}
@@ -131,6 +131,18 @@ func (g Gateway) serve(ctx context.Context, service http.Handler, use func(gatew
 		return fmt.Errorf("%w\n%s", err, &log)
 	}
 	return nil
+}
+
+// withChoices adds the settings that the files of v0.14 and earlier may lack, as the refusals tell their users to.
+func withChoices(config string) string {
+	var edited strings.Builder
+	for line := range strings.Lines(strings.ReplaceAll(config, "webhook: adyen,", "webhook: adyen, id-version: 1,")) {
+		if !strings.Contains(line, "service: ") {
+			line = strings.Replace(line, "- {", "- {service: shop, ", 1)
+		}
+		edited.WriteString(line)
+	}
+	return edited.String()
 }
 
 // send returns the status, the problem or the body, and how often the service has run.

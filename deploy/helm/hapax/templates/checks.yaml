@@ -92,8 +92,8 @@
     {{- end }}
   {{- end }}
   {{- range $gateway.config.routes }}
-    {{- if and .reconcile (not .service) (ne $store "own") }}
-      {{- fail "A route with reconcile needs service, a name that only this service has. Otherwise no gateway reconciles the operations of a pod that is gone" }}
+    {{- if and (or .scope .webhook) (not .service) (not $gateway.config.service) (ne $store "own") }}
+      {{- fail "A route with scope or webhook needs service, or two services in the store would look like one. Set gateway.config.service to a name that only this service has, the same for blue and green" }}
     {{- end }}
   {{- end }}
   {{- range append $gateway.config.routes $gateway.config }}

@@ -67,7 +67,7 @@ func withGateway(t *testing.T, route string, play func(*gateway)) {
 		route += ", upstream: 'http://127.0.0.1:1'" // the service has no port
 	}
 	require.NoError(t, os.WriteFile(file, []byte("routes: [{"+route+"}]"), 0o600))
-	config, err := settings.Read(settings.Input{File: file, Getenv: func(name string) string { return "the value of " + name }})
+	config, err := settings.Read(settings.Input{File: file, Flags: map[string][]string{"service": {"shop"}}, Getenv: func(name string) string { return "the value of " + name }})
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) { play(newGateway(t, config.Routes[0], newFakeStore(), newService(t))) })
 }

@@ -66,7 +66,7 @@ func TestStrictModeStoresWhyThereIsNoResponse(t *testing.T) {
 }
 
 func TestTheGatewaySaysWhyAnOutcomeIsUnknown(t *testing.T) {
-	const route = streamed + ", unknown-on: [502], stream-idle: 1m, stream-end: never"
+	const route = endless + ", unknown-on: [502], stream-idle: 1m"
 	hanging := slowly(time.Hour, crash)
 	for want, c := range map[operation.FailureKind]struct {
 		respond http.HandlerFunc
@@ -99,7 +99,7 @@ func TestTheGatewaySaysWhyAnOutcomeIsUnknown(t *testing.T) {
 // The request that follows a redirect finds its own operation only through the redirect's record.
 func TestARedirectIsKeptForAsLongAsAnUnknownOutcome(t *testing.T) {
 	const kept = ", retention: 1h"
-	forEach(t, map[string]string{hold + kept: replayed, "scope: authorization, key-from: digest" + kept: runsAgain}, func(g *gateway, retry string) {
+	forEach(t, map[string]string{hold + kept: replayed, "scope: authorization, key-from: digest, methods: POST" + kept: runsAgain}, func(g *gateway, retry string) {
 		g.service.handle(answer(http.StatusTemporaryRedirect, "Location: /elsewhere"))
 		g.pay(Answered)
 		time.Sleep(2 * g.route.Retention)

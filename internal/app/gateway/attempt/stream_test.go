@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	streamed = hold + ", stream: true"
+	streamed = hold + ", stream: true, stream-format: http"
+	endless  = hold + ", stream: true, stream-end: never"
 	events   = "Content-Type: text/event-stream"
 )
 
@@ -54,7 +55,7 @@ func TestOnlyAStreamBreaksInASilence(t *testing.T) {
 }
 
 func TestWhichResponsesBreakWithoutTheirLastLine(t *testing.T) {
-	const route = streamed + ", stream-end: never"
+	const route = endless
 	for h, want := range map[*head]Kind{
 		headOf(200, events): Broken, headOf(200, "Content-Type: Application/JSONL ; charset=utf-8"): Broken, headOf(200, events, "Content-Encoding: none"): Broken,
 		headOf(200, events, "Content-Encoding: none, GZIP"): Answered, headOf(200, "Content-Type: application/json"): Answered,

@@ -31,7 +31,7 @@ const patience = time.Minute
 
 // run runs a process until the test ends.
 func run(t *testing.T, file string, host Host) (url string) {
-	c, err := settings.Read(settings.Input{File: file})
+	c, err := settings.Read(settings.Input{File: file, Flags: map[string][]string{"service": {"shop"}}})
 	require.NoError(t, err)
 	rdb := redis.NewClient(&redis.Options{Addr: testserver.StartPaced(t).Addr, ReadTimeout: patience, DialTimeout: patience})
 	p, err := New(c, hapaxstore.New(hapax.New(rdb)), slog.New(slog.DiscardHandler))

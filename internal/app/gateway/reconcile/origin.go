@@ -3,12 +3,7 @@ package reconcile
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"os"
-	"strings"
-	"sync"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
@@ -16,9 +11,8 @@ import (
 // origin says who has begun an attempt. Keys and labels cannot tell two services apart, and a reconciler would say
 // nothing-done about each attempt of another service (E3). In hold mode, these digests end the id of an attempt.
 type origin struct {
-	name, upstream, reconciler string // unset if the route has no such setting
-	// route covers the route and its service. Without a name that includes the machine, because each service may be
-	// http://127.0.0.1:3000 on its own one. It comes last, where gateways that write only this digest look for it.
+	name, upstream, reconciler string // unset if the route has no such setting. Until v0.14, it could lack a name
+	// route covers the route and its service. It comes last, where gateways that write only this digest look for it.
 	route string
 }
 
@@ -30,22 +24,15 @@ const (
 )
 
 // Origin returns the end of the id of each attempt that the route begins.
-func Origin(rt *attempt.Route) string { return originOn(machineName(), rt) }
-
-func originOn(machine string, rt *attempt.Route) string {
+func Origin(rt *attempt.Route) string {
 	of := func(setting ...string) string {
 		return digest.Of("hapax-gateway-setting-v1", setting...)[:settingDigits]
 	}
-	o, service := origin{name: unset, upstream: of(rt.Upstream.Address()), reconciler: unset}, []string{rt.Name, rt.Service}
-	if rt.Service == "" {
-		service = append(service, machine, rt.Upstream.URL.String()+rt.Upstream.Socket, fmt.Sprint(rt.Reconciler.URL))
-	} else {
-		o.name = of(rt.Service)
-	}
+	o := origin{name: of(rt.Service), upstream: of(rt.Upstream.Address()), reconciler: unset}
 	if rt.Reconciler.URL != nil {
 		o.reconciler = of(addressOf(rt))
 	}
-	return o.name + o.upstream + o.reconciler + digest.Of("hapax-gateway-origin-v1", service...)[:routeDigits]
+	return o.name + o.upstream + o.reconciler + digest.Of("hapax-gateway-origin-v1", rt.Name, rt.Service)[:routeDigits]
 }
 
 // originOf returns as much as the id of an attempt tells. Middleware writes no origin, and v0.4 only the route.
@@ -74,13 +61,13 @@ var (
 	errOtherName = errors.New("the reconciler was not asked, because a gateway with another service name has begun the attempt. " +
 		"Give each service its own prefix. If the service was renamed, resolve the outcome with hapax ops")
 	errOtherAddress = errors.New("the reconciler was not asked, because a gateway with another upstream and another reconcile has begun the attempt. " +
-		"Give each service its own prefix, and set service on all gateways. Resolve this outcome with a gateway of that service, or with hapax ops")
+		"That gateway had no service name, so it may belong to another service. Resolve this outcome with hapax ops")
 )
 
 // sameService returns an error if an attempt of the origin other is another service's. Otherwise certain says
 // whether there is proof that it is not.
 func (o origin) sameService(other origin) (certain bool, _ error) {
-	named := cmp.Or(other.name, unset) != unset && o.name != unset
+	named := cmp.Or(other.name, unset) != unset
 	switch {
 	case o.route == other.route, named && o.name == other.name:
 		return true, nil
@@ -91,11 +78,3 @@ func (o origin) sameService(other origin) (certain bool, _ error) {
 	}
 	return false, errOtherAddress
 }
-
-// machineName returns the host name. If that does not name one machine, it returns a name for this process alone.
-var machineName = sync.OnceValue(func() string {
-	if name, err := os.Hostname(); err == nil && name != "" && !strings.HasPrefix(name, "localhost") {
-		return name
-	}
-	return hapax.NewToken()
-})

@@ -23,11 +23,6 @@ func routeOf(service string) *attempt.Route {
 	return rt
 }
 
-func TestTheSameSettingsOnAnotherMachineAreAnotherService(t *testing.T) {
-	require.NotEqual(t, originOn("a", routeOf("")), originOn("b", routeOf("")))
-	require.Equal(t, originOn("a", routeOf("shop")), originOn("b", routeOf("shop")))
-}
-
 func TestOriginsOfARollingUpgrade(t *testing.T) {
 	rc := &Reconciler{Route: routeOf("shop")}
 	released := digest.Of("hapax-gateway-origin-v1", "/", "shop")[:16] // all that v0.4 writes, and looks for at the end

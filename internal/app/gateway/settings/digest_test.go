@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	digestWithoutRetention = "scope: 'cookie:sid', key-from: digest"
+	digestWithoutRetention = "scope: 'cookie:sid', key-from: digest, methods: POST"
 	byDigest               = digestWithoutRetention + ", retention: 1m"
 )
 
 func TestWhatFitsADigestAndItsScopes(t *testing.T) {
-	const keyed = "key-from: digest, retention: 1h, scope: "
+	const keyed = "key-from: digest, methods: POST, retention: 1h, scope: "
 	for route, want := range map[string]string{
 		byDigest: "",
-		byDigest + ", profile: ietf, optional: false, mode: lease, stream: true, compare-headers: Idempotency-Key": "",
+		byDigest + ", profile: ietf, optional: false, mode: lease, stream: true, stream-format: http, compare-headers: Idempotency-Key": "",
 		keyed + "authorization":            "",
 		keyed + "'cookie:.App:Login[0]'":   "",
 		keyed + "'auth:/who?v=1'":          "",
@@ -76,7 +76,7 @@ func TestTwoUpstreamsThatNameCallersShareNoStatusPath(t *testing.T) {
 }
 
 func TestOnlyAWebhookWithACallerCanHaveHadADigest(t *testing.T) {
-	for route, changes := range map[string]int{byDigest: 0, "scope: authorization, key-from: digest, retention: 1m": 1} {
+	for route, changes := range map[string]int{byDigest: 0, "scope: authorization, key-from: digest, methods: POST, retention: 1m": 1} {
 		before, err := read(t, routes(route))
 		require.NoError(t, err)
 		for _, id := range []string{"digest", "'body:id'"} {

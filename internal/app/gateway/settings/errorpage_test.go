@@ -11,7 +11,7 @@ import (
 func TestAnErrorPageMustBeHTML(t *testing.T) {
 	t.Chdir(t.TempDir())
 	read := func(file string) (*Gateway, error) {
-		return Read(Input{Flags: map[string][]string{"upstream": {"http://a"}, "scope": {"authorization"}, "error-page": {file}}})
+		return Read(Input{Flags: map[string][]string{"upstream": {"http://a"}, "service": {"shop"}, "scope": {"authorization"}, "error-page": {file}}})
 	}
 	_, err := read("absent.html")
 	require.ErrorContains(t, err, "--error-page cannot be read: open absent.html")

@@ -16,7 +16,7 @@ func TestSettingsWithinAMemoryLimit(t *testing.T) {
 		t.Helper()
 		file := filepath.Join(t.TempDir(), "g.yaml")
 		write(t, file, line+"\n"+routes("scope: authorization"))
-		first, err := Read(Input{File: file, Getenv: os.Getenv, OwnStore: ownStore, MemoryLimit: limitMB * memlimit.MB})
+		first, err := Read(Input{File: file, Flags: named, Getenv: os.Getenv, OwnStore: ownStore, MemoryLimit: limitMB * memlimit.MB})
 		require.NoError(t, err)
 		reloaded, err := first.Reread()
 		require.NoError(t, err)

@@ -25,7 +25,7 @@ import (
 // readRoute reads one route in YAML's flow style. The variable KEY has the key of v1a, and TOKEN a token. Any other is its own name.
 func readRoute(t *testing.T, settings string) (*Gateway, error) {
 	t.Helper()
-	return Read(Input{File: testsender.File(t, "routes: [{upstream: 'http://a', "+settings+"}]"), Getenv: func(name string) string {
+	return Read(Input{File: testsender.File(t, "routes: [{upstream: 'http://a', "+settings+"}]"), Flags: named, Getenv: func(name string) string {
 		if value, ok := map[string]string{"KEY": testsender.WHPK(), "TOKEN": testsender.Token}[name]; ok {
 			return value
 		}
@@ -98,7 +98,7 @@ func TestEventsThatV06HasStoredBesideAPublicKey(t *testing.T) {
 	key, first, last := secretOfV06(t, testsender.WHPK()), secretOfV06(t, "AAAA"), secretOfV06(t, "BBBB")
 	v06 := &webhook.Verifier{Sender: webhook.Senders["standard"](), Secrets: [][]byte{first, key, last}, Tolerance: time.Hour}
 	g, err := readRoute(t, "webhook: standard, secret-env: [AAAA, KEY, BBBB], inbox: true, retention: 1m")
-	require.NoError(t, err, "the route needs neither service nor a longer retention")
+	require.NoError(t, err, "the route needs no longer retention")
 	v := g.Routes[0].Webhook
 	require.Equal(t, v06.ListedNames(), v.ListedNames())
 	require.NotContains(t, g.Layout()[0].Naming, "proof")
@@ -205,7 +205,6 @@ func TestMistakesWithTokensAndKeys(t *testing.T) {
 		key + "accept-if: body:*.account=a":                                                  "several values in a batch",
 		key + "accept-if: digest=*, secret-env: S":                                           "secret-env does not fit",
 		key + "accept-if: digest=*, signature-hash: md5":                                     "too weak",
-		key + "accept-if: digest=*, inbox: true":                                             "service is missing",
 		strings.Replace(key, "body:id", "header:S", 1) + "accept-if: digest=*":               "id has header:S",
 		"webhook: sns, id: digest, audience: " + testsender.Topic:                            "id has digest",
 		"webhook: sns, accept-if: body:MessageAttributes.a=b, audience: " + testsender.Topic: "does not sign",

@@ -21,6 +21,9 @@ func inUTF16(text string) string {
 func withSecret(t *testing.T, sender, content string) (secrets, warnings []string, err error) {
 	file := filepath.Join(t.TempDir(), "secret")
 	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
+	if sender == "adyen" {
+		sender += "\n  id-version: 2"
+	}
 	g, err := read(t, head+"  webhook: "+sender+"\n  inbox: false\n  secret-file: "+file)
 	if err != nil {
 		require.NotContains(t, err.Error(), "hidden")

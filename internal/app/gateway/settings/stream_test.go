@@ -10,8 +10,8 @@ import (
 
 func TestTheRetryOfAStreamWaitsByDefault(t *testing.T) {
 	for settings, want := range map[string]time.Duration{
-		"stream: false": 0, "stream: true": 30 * time.Second, "stream: true, timeout: 2m": 2 * time.Minute,
-		"stream: true, wait: 5s": 5 * time.Second, "stream: true, wait: 0s": 0,
+		"stream: false": 0, "stream: true, stream-format: http": 30 * time.Second, "stream: true, stream-format: http, timeout: 2m": 2 * time.Minute,
+		"stream: true, stream-format: http, wait: 5s": 5 * time.Second, "stream: true, stream-format: http, wait: 0s": 0,
 	} {
 		g, err := read(t, "routes:\n- {upstream: 'http://a', scope: shared, "+settings+"}")
 		require.NoError(t, err, settings)
@@ -28,20 +28,22 @@ func TestOnlyARouteWithAScopeStreams(t *testing.T) {
 
 func TestMistakesInTheSettingsOfAStream(t *testing.T) {
 	for settings, want := range map[string]string{
-		"stream-end: end":                                    "stream-end needs stream",
-		"stream-format: openai":                              "stream-format needs stream",
-		"stream: true, stream-format: [openai, gemini]":      "stream-format must be one of anthropic, ollama, openai. For another API, set stream-end",
-		"stream-idle: 1s":                                    "stream-idle needs stream",
-		"stream-join: true":                                  "stream-join needs stream",
-		"stream: true, stream-join: true, store-body: false": "that store-body: false keeps from it",
-		"stream: true, stream-end: '(end'":                   "missing closing )",
-		"stream: true, stream-end: 'end|'":                   "matches an empty line",
-		"stream: true, stream-end: 'data: [DONE]'":           `Write \[DONE\]`,
+		"stream-end: end":                                     "stream-end needs stream",
+		"stream-format: openai":                               "stream-format needs stream",
+		"stream: true, stream-format: [openai, gemini]":       "stream-format must be one of anthropic, ollama, openai, http. For another API, set stream-end",
+		"stream-idle: 1s":                                     "stream-idle needs stream",
+		"stream-join: true":                                   "stream-join needs stream",
+		"stream: true, stream-join: true, store-body: false":  "that store-body: false keeps from it",
+		"stream: true, stream-format: [http, openai]":         "cannot have http beside another format",
+		"stream: true, stream-format: http, stream-end: done": "cannot have http beside another format",
+		"stream: true, stream-end: '(end'":                    "missing closing )",
+		"stream: true, stream-end: 'end|'":                    "matches an empty line",
+		"stream: true, stream-end: 'data: [DONE]'":            `Write \[DONE\]`,
 	} {
 		_, err := read(t, "routes:\n- {upstream: 'http://a', scope: shared, "+settings+"}")
 		require.ErrorContains(t, err, want, settings)
 	}
-	g, err := read(t, "routes:\n- {upstream: 'http://a', scope: shared, stream: true, stream-idle: 5m}")
+	g, err := read(t, "routes:\n- {upstream: 'http://a', scope: shared, stream: true, stream-format: http, stream-idle: 5m}")
 	require.NoError(t, err)
 	require.Contains(t, strings.Join(g.Warnings, "\n"), "stream-idle has no effect")
 }

@@ -120,7 +120,7 @@ func TestTheCustomHMACsOfTheExample(t *testing.T) {
 
 func custom(t *testing.T, secret, flags string) *webhook.Verifier {
 	t.Helper()
-	in := Input{Getenv: func(string) string { return secret }, Flags: map[string][]string{"upstream": {"http://a"}, "webhook": {"custom"}, "secret-env": {"S"}}}
+	in := Input{Getenv: func(string) string { return secret }, Flags: map[string][]string{"upstream": {"http://a"}, "service": {"shop"}, "webhook": {"custom"}, "secret-env": {"S"}}}
 	for flag := range strings.SplitSeq(flags, " --") {
 		name, value, _ := strings.Cut(strings.TrimPrefix(flag, "--"), " ")
 		in.Flags[name] = []string{value}

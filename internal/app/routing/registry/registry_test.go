@@ -83,7 +83,7 @@ func read(t *testing.T, lines ...string) *settings.Gateway {
 	}
 	file := filepath.Join(t.TempDir(), "g.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(top+routes), 0o600))
-	c, err := settings.Read(settings.Input{File: file, Getenv: func(name string) string { return name }})
+	c, err := settings.Read(settings.Input{File: file, NoStore: true, Getenv: func(name string) string { return name }})
 	require.NoError(t, err)
 	return c
 }
