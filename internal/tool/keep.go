@@ -23,9 +23,9 @@ type Kept struct {
 	Undelivered     int  // of Events
 }
 
-// Keeper copies the records of operations from a later log into a restored store, by the rules in keeprules.go. It
-// ignores deletions, flushes and all other data. Besides the store, it needs memory only for open operations, and a few
-// bytes for each one that it lists.
+// Keeper copies the records of operations from a later log into a restored store, by the rules in keeprules.go, and the
+// pointers of gateways. It ignores deletions, flushes and all other data. Besides the store, it needs memory only for
+// open operations, and a few bytes for each one that it lists.
 type Keeper struct {
 	store *engine.Amendment
 	slots SlotMap // of the restored store
@@ -73,15 +73,29 @@ func (k *Keeper) Add(tMilli int64, o *op.Op) error {
 		return nil
 	}
 	switch next := decodeRecord(o.Key, o.Value); {
-	case next == nil || !isKept(next):
+	case next == nil:
+		return k.keepPointer(tMilli, o)
+	case !isKept(next):
 	case next.ofRun:
 		k.kept.Runs++
-	case k.slots.State != nil && !k.slots.State.Runs.At(int(slot.Of(o.Key))).Held:
+	case !k.holds(o.Key):
 		k.refuse(o, next, "the group did not hold its slot")
 	default:
 		return k.merge(tMilli, o, next)
 	}
 	return nil
+}
+
+func (k *Keeper) holds(key []byte) bool {
+	return k.slots.State == nil || k.slots.State.Runs.At(int(slot.Of(key))).Held
+}
+
+// keepPointer keeps o if it writes a gateway's pointer. Without it, a retry with other credentials would miss its record.
+func (k *Keeper) keepPointer(tMilli int64, o *op.Op) error {
+	if !subject.IsPointer(o.Key, o.Value) || o.DeadlineMilli <= k.store.NowMilli || !k.holds(o.Key) {
+		return nil
+	}
+	return k.store.Put(o.DB, o.Key, o.Value, o.DeadlineMilli, tMilli)
 }
 
 // isKept leaves out our own records, such as the events of an inbox, which are useless without its queues.
