@@ -47,6 +47,8 @@ type fleet struct {
 	t           *testing.T
 	service     *harness.CountingService
 	file, store string
+	program     string   // with which the gateways begin
+	paths       []string // that the clients use
 	members     [2]*member
 
 	sent              sync.Map // the names that have got 200
@@ -60,7 +62,7 @@ type member struct {
 }
 
 func runFleet(t *testing.T, store string, stopStore, startStore func()) {
-	f := &fleet{t: t, service: harness.NewCountingService(t), store: store}
+	f := &fleet{t: t, service: harness.NewCountingService(t), store: store, program: harness.HapaxProgram(t), paths: []string{"/pay", "/hook"}}
 	f.file = harness.WriteRoutes(t, fmt.Sprintf("upstream: %q, scope: shared", f.service.URL),
 		fmt.Sprintf("upstream: %q, path: /hook, webhook: github, secret-env: SECRET, inbox: true", f.service.URL))
 	f.members = [2]*member{f.startMember(), f.startMember()}
@@ -84,8 +86,8 @@ func runFleet(t *testing.T, store string, stopStore, startStore func()) {
 }
 
 func (f *fleet) startMember() *member {
-	admin := "127.0.0.1:" + testserver.FreePort(f.t)
-	g := harness.StartGateway(f.t, "--config", f.file, "--store", f.store, "--admin", admin)
+	port, admin := testserver.FreePort(f.t), "127.0.0.1:"+testserver.FreePort(f.t)
+	g := harness.StartWebProgram(f.t, f.t.TempDir(), port, f.program, "gateway", "--listen", "127.0.0.1:"+port, "--config", f.file, "--store", f.store, "--admin", admin)
 	return &member{WebProgram: g, address: g.URL(), admin: "http://" + admin}
 }
 
@@ -104,7 +106,7 @@ func (f *fleet) load() (finish func()) {
 		})
 	}
 	for client := range testsize.Of(6, 16) {
-		path := [...]string{"/pay", "/hook"}[client%2]
+		path := f.paths[client%len(f.paths)]
 		clients.Go(func() {
 			for n := 0; !stop.Load() && !f.t.Failed(); n++ {
 				f.send(path, fmt.Sprint(path, "-", client, "-", n))
@@ -129,10 +131,21 @@ func (f *fleet) pick() string {
 	return f.members[i].address
 }
 
-// send retries as a client may: after no answer, 503, and 409 in-progress.
-func (f *fleet) send(path, name string) {
+// post sends a payment below /token with a token and a random key, so that it has a pointer.
+func post(address, path, name string) (status int, body string) {
+	if !strings.HasPrefix(path, "/token") {
+		return harness.Post(address+path, name)
+	}
+	got := postWithToken(address+path, name, "shop")
+	return got.Status, got.Body
+}
+
+func (f *fleet) send(path, name string) { f.sendTo(f.pick, path, name) }
+
+// sendTo retries as a client may: after no answer, 503, and 409 in-progress.
+func (f *fleet) sendTo(pick func() string, path, name string) {
 	for deadline := time.Now().Add(2 * harness.WireTimeout); !f.t.Failed(); time.Sleep(100 * time.Millisecond) {
-		status, body := harness.Post(f.pick()+path, name)
+		status, body := post(pick(), path, name)
 		switch retry := status == 0 || status == http.StatusServiceUnavailable || strings.Contains(body, "#in-progress"); {
 		case status == http.StatusOK && (path == "/hook" || body == "did "+name):
 			f.sent.Store(name, true)

@@ -33,12 +33,13 @@ var sdksDir = sync.OnceValues(func() (string, error) {
 func TestTheGatewayNoticesTheMissedRetriesOfSDKs(t *testing.T) {
 	t.Parallel()
 	const byHeader, byLogin = ", scope: authorization", ", scope: 'auth:SERVICE/whoami'"
+	const unchecked = byHeader + ", other-credentials: run"
 	const stripe, paypal, boto3 = "path: /v1/charges, profile: stripe", "path: /v2, key-header: PayPal-Request-Id", "methods: [POST], key-from: 'form:ClientToken'"
 	for _, c := range []struct{ name, client, wrong, right, cause, warning string }{
-		{"Stripe with a rotated key", "stripe", stripe + byHeader, stripe + byLogin, "other-caller", ""},
-		{"PayPal with a new token", "paypal", paypal + byHeader, paypal + byLogin, "other-caller", ""},
-		{"Formance with a new JWT", "formance", "path: /api" + byHeader, "path: /api" + byLogin, "other-caller", "a JWT that expires within a day"},
-		{"boto3 with a new signature", "boto3", boto3 + byHeader, boto3 + byLogin, "other-caller", "a signature of that one request"},
+		{"Stripe with a rotated key", "stripe", stripe + unchecked, stripe + byLogin, "other-caller", ""},
+		{"PayPal with a new token", "paypal", paypal + unchecked, paypal + byLogin, "other-caller", ""},
+		{"Formance with a new JWT", "formance", "path: /api" + unchecked, "path: /api" + byLogin, "other-caller", ""},
+		{"boto3 with a new signature", "boto3", boto3 + unchecked, boto3 + byLogin, "other-caller", ""},
 		{"a batch of tRPC", "trpc", "path: /trpc/pay" + byHeader, "path: /trpc" + byHeader, "unprotected", "No route protects this POST"},
 		{"a 308", "post", "path: /payments" + byHeader, "path: /v2/payments" + byHeader, "unprotected", "No route protects this POST"},
 		{"a PATCH", "patch", "path: /payments, methods: [POST]" + byHeader, "path: /payments" + byHeader, "unprotected", "No route protects this PATCH"},
@@ -62,6 +63,15 @@ func TestTheGatewayNoticesTheMissedRetriesOfSDKs(t *testing.T) {
 			harness.WantEqual(t, 1, charges)
 			harness.WantEqual(t, "", missedRetriesIn(metrics))
 		})
+		if route, ok := strings.CutSuffix(c.wrong, unchecked); ok {
+			t.Run(c.name+" is refused by default", func(t *testing.T) {
+				t.Parallel()
+				charges, g, metrics := payWithALostAnswer(t, c.client, route+byHeader)
+				harness.WantEqual(t, 1, charges)
+				harness.WantEqual(t, "", missedRetriesIn(metrics))
+				g.AwaitLog("has come with other credentials")
+			})
+		}
 	}
 }
 

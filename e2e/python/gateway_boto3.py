@@ -4,6 +4,7 @@ import sys
 
 import boto3
 from botocore.config import Config
+from botocore.parsers import ResponseParserError
 
 ec2 = boto3.client(
     "ec2",
@@ -13,4 +14,8 @@ ec2 = boto3.client(
     aws_secret_access_key="secret",
     config=Config(proxies={}),
 )
-ec2.run_instances(ImageId="ami-1", MinCount=1, MaxCount=1)
+try:
+    ec2.run_instances(ImageId="ami-1", MinCount=1, MaxCount=1)
+except ResponseParserError as error:  # the gateway's errors are no XML. The test counts the instances
+    if "was sent with other credentials" not in str(error):
+        raise

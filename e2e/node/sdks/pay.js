@@ -62,4 +62,9 @@ const clients = {
   patch: () => twice(() => send('PATCH')),
 };
 
-clients[client]().then(() => process.exit(0));
+// The gateway answers 409 to a retry with other credentials. The test counts the charges.
+clients[client]()
+  .catch((error) => {
+    if (error.statusCode !== 409) throw error;
+  })
+  .then(() => process.exit(0));
