@@ -30,7 +30,7 @@ func wantUnknownOutcome(t *testing.T, url, name string) {
 
 func TestALostReceiptRunsNoHandlerTwice(t *testing.T) {
 	t.Parallel()
-	s := startGunicorn(t) // its handler pays before it reads the body
+	s := startGunicorn(t, "--threads", "4") // its handler pays before it reads the body
 	defer s.Stop(syscall.SIGINT)
 	s.AwaitLog("Booting worker")
 	harness.Exchange(http.MethodGet, s.URL(), "", nil) // a slow start must not time out the greeting
