@@ -29,6 +29,8 @@ type ledgerService struct {
 	*harness.WebProgram
 	atOnce   int    // how many payments it runs at a time, at least
 	stopping string // in its log, when a graceful stop has begun
+
+	gatewayFlags []string
 }
 
 func startLedger(t *testing.T, atOnce int, stopping string, command ...string) *ledgerService {
@@ -38,7 +40,7 @@ func startLedger(t *testing.T, atOnce int, stopping string, command ...string) *
 	for i := range command {
 		command[i] = strings.NewReplacer("ADDRESS", "127.0.0.1:"+port, "HERE", here).Replace(command[i])
 	}
-	return &ledgerService{harness.StartWebProgram(t, t.TempDir(), port, command...), atOnce, stopping}
+	return &ledgerService{WebProgram: harness.StartWebProgram(t, t.TempDir(), port, command...), atOnce: atOnce, stopping: stopping}
 }
 
 func startGunicorn(t *testing.T, flags ...string) *ledgerService {
@@ -114,7 +116,7 @@ func (s *ledgerService) payThrough(url string, times int, disturb func()) (block
 	t := s.T
 	t.Helper()
 	defer func() { s.Stop(syscall.SIGINT) }() // SIGKILL would leave its workers
-	g := harness.StartGateway(t, "--upstream", url, "--scope", "shared")
+	g := harness.StartGateway(t, append([]string{"--upstream", url, "--scope", "shared"}, s.gatewayFlags...)...)
 	var (
 		clients  sync.WaitGroup
 		stop     atomic.Bool
@@ -187,7 +189,7 @@ func TestGatewayBlocksNothingInARestart(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) *ledgerService{
 		"gunicorn":              func(t *testing.T) *ledgerService { return startGunicorn(t) },
-		"gunicorn with threads": func(t *testing.T) *ledgerService { return startGunicorn(t, "--threads", "4", "--max-requests", "50") },
+		"gunicorn with threads": func(t *testing.T) *ledgerService { return startGunicorn(t, "--threads", "4") },
 		"puma":                  startPuma,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -203,6 +205,23 @@ func TestGatewayBlocksNothingInARestartOfGunicornOnASocket(t *testing.T) {
 	socket := "unix:" + filepath.Join(harness.WorkDir, "gunicorn.sock")
 	s := startGunicorn(t, "--bind", socket) // its port shows when it is up
 	s.blocksNothing(socket, 3, func() { s.restart(0) })
+}
+
+// A worker with threads drops the connections that it has accepted, while the port stays open. So the service is never down.
+func TestGatewayBlocksNothingWhileGunicornReplacesItsWorker(t *testing.T) {
+	t.Parallel()
+	recycling := []string{"--threads", "4", "--max-requests", "50"}
+	t.Run("with upstream-receipt", func(t *testing.T) {
+		t.Parallel()
+		s := startGunicorn(t, recycling...)
+		s.gatewayFlags = []string{"--upstream-receipt"}
+		s.blocksNothing(s.URL(), 5, func() {})
+	})
+	t.Run("on a socket", func(t *testing.T) {
+		t.Parallel()
+		socket := "unix:" + filepath.Join(testserver.SocketDir(t), "s")
+		startGunicorn(t, append(recycling, "--bind", socket)...).blocksNothing(socket, 5, func() {})
+	})
 }
 
 // No payment is held here, so that Node finds connections idle and closes them.

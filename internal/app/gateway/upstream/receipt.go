@@ -74,8 +74,10 @@ func (h *hearing) answer(res *http.Response, asked bool) answer {
 //
 // A receipt can also be lost on its way, while a handler that needs no body runs. So the service must be seen to be down,
 // which explains the end of the connection. Only the user can know that each handler waits for its body.
+// A Unix socket is reset only if its peer has left bytes unread, so no handler can have got the whole head. Over TCP,
+// anything on the way can send a reset.
 func (o *Once) confirm(r *http.Request, end ending) error {
-	explained := o.options.Receipt != nil && *o.options.Receipt
+	explained := o.options.Receipt != nil && *o.options.Receipt || o.service.Socket != "" && end == endedByReset
 	for try := 0; ; try++ {
 		if err := pause(r.Context(), try); err != nil {
 			return fmt.Errorf("the service has not come back: %w", err)

@@ -66,6 +66,21 @@ func TestABusyServiceIsNotDown(t *testing.T) {
 	})
 }
 
+func TestOnlyAResetOfAUnixSocketShowsThatTheHeadWasNotRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		f      *fake
+		end    ending
+		proven bool
+	}{
+		"a reset of a socket": {newFakeOnSocket(t, likeGunicorn), endedByReset, true},
+		"a close of a socket": {newFakeOnSocket(t, likeGunicorn), endedByClose, false},
+		"a reset over TCP":    {newFake(t, false, likeGunicorn), endedByReset, false},
+	} {
+		doubt := c.f.once.confirm(newCall(t.Context(), c.f.once, "a").Request, c.end)
+		require.Equal(t, c.proven, doubt == nil, name)
+	}
+}
+
 func TestAMissingReceiptIsEnoughIfTheUserVouchesForTheHandlers(t *testing.T) {
 	f := newFake(t, false, likeGunicorn)
 	f.once.options.Receipt = new(true)
