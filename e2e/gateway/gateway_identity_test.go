@@ -3,6 +3,7 @@ package gateway
 import (
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,13 +25,15 @@ func storeIDOf(t *testing.T, args ...string) string {
 	return regexp.MustCompile(`store_id=(\w+)`).FindStringSubmatch(g.Log.String())[1]
 }
 
-func refusesToStart(t *testing.T, want string, args ...string) {
+func refusesToStart(t *testing.T, want string, args ...string) (output string) {
 	t.Helper()
 	g := exec.Command(harness.HapaxProgram(t), append([]string{"gateway", "--listen", "127.0.0.1:0"}, harness.WithService(args...)...)...)
 	g.Dir, g.Env = t.TempDir(), harness.CleanEnv()
-	if out, _ := g.CombinedOutput(); g.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), want) {
+	out, _ := g.CombinedOutput()
+	if g.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), want) {
 		t.Errorf("exit code %d, want 1 with %q:\n%s", g.ProcessState.ExitCode(), want, out)
 	}
+	return string(out)
 }
 
 func TestGatewayRefusesAnotherStore(t *testing.T) {
@@ -71,17 +74,22 @@ func TestGatewayNoticesAnotherStoreAtOnce(t *testing.T) {
 	try := func(t *testing.T, store string, replace, restore func()) {
 		service := harness.StartService(t, "python3")
 		args := []string{"--store", store, "--upstream", service.URL(), "--scope", "shared"}
-		g := harness.StartGateway(t, append(args, "--store-id", storeIDOf(t, args...))...)
-		_, first := harness.Post(g.URL(), "a")
+		all := []*harness.WebProgram{harness.StartGateway(t, args...)} // it pins the id that it gives the store
+		all = append(all, harness.StartGateway(t, append(args, "--store-id", storeIDOf(t, args...))...))
+		_, first := harness.Post(all[0].URL(), "a")
 		replace()
-		for range 3 {
+		for _, g := range slices.Repeat(all, 3) {
 			if status, body := harness.Post(g.URL(), "a"); status != 503 {
 				t.Errorf("on the other store: %d %s", status, body)
 			}
 		}
-		g.AwaitLog("the store is not the one that store-id names")
+		for _, g := range all {
+			g.AwaitLog("the store does not have the expected id")
+		}
 		restore()
-		harness.WaitFor(t, func() bool { _, again := harness.Post(g.URL(), "a"); return again == first }, "the gateway does not return to its store")
+		for _, g := range all {
+			harness.WaitFor(t, func() bool { _, again := harness.Post(g.URL(), "a"); return again == first }, "the gateway does not return to its store")
+		}
 		if runs := service.Effects()["a"]; runs != 1 {
 			t.Errorf("%d runs", runs)
 		}

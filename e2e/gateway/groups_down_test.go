@@ -47,13 +47,14 @@ func TestGatewaysWhileOneGroupIsDown(t *testing.T) {
 	// About three of four events need only the group that is up.
 	harness.WaitFor(t, func() bool { return s.ran("during") >= sent*5/10 }, "the events of the other group are not delivered")
 	s.gateway.AwaitLog("A group of the store does not answer")
-	harness.WaitFor(t, func() bool { _, body := harness.Post(late.URL()+"/pay", reachable); return body == reachable }, "a new gateway refuses keyed requests")
 	late.AwaitLog("cannot read the stored routes: group " + downID)
-	if status, _ := harness.Post(late.URL()+"/hook", "refused"); status != http.StatusServiceUnavailable {
-		t.Errorf("a webhook gets %d from a gateway without the routes", status)
+	harness.WantPost(t, s.gateway.URL()+"/pay", reachable, http.StatusOK)
+	for _, path := range []string{"/pay", "/hook"} { // a gateway that has not compared its routes may have the wrong ones
+		harness.WantPost(t, late.URL()+path, reachable, http.StatusServiceUnavailable)
 	}
 
 	down.Launch()
+	late.AwaitLog("Ready, because the store answers")
 	s.gateway = late
 	s.send("/hook", "after", 1, http.StatusOK)
 	harness.WaitFor(t, func() bool { return s.ran("during")+s.ran("after") == sent+1 }, "events wait although the group is back")

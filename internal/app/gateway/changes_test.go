@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/testkit/testsender"
@@ -175,9 +176,8 @@ func TestAStartingGatewayNamesTheEffectOfEachChange(t *testing.T) {
 	g.reload(s, changed)
 	g.logged(runsAgain.warning + ": requests to /refund .*; another " + keepsItsMode.warning + ": requests to /pay ")
 	g.stop()
-	g = startOn(t, store, s.URL, changed)
-	g.logged(`level=WARN msg="A change of the routes ` + keepsItsMode.warning + `\. Now requests to /pay `)
-	g.logged(`level=WARN msg="A change of the routes ` + runsAgain.warning + `\. Now requests to /refund `)
+	refused := newGateway(t, &redis.Options{Addr: store.Addr, ReadTimeout: patience}, s.URL, changed).Run(t.Context(), Host{})
+	require.Regexp(t, runsAgain.warning+": requests to /refund .*; another "+keepsItsMode.warning+": requests to /pay ", refused)
 }
 
 // The example also shows that a change keeps the code that it had in v0.8.

@@ -7,8 +7,9 @@ import (
 
 // Registry is what requests and deliveries need of the gateway's entry in the registry of its store.
 type Registry interface {
-	// Fault returns why a route of c must not use the store, although that may answer. It never waits.
-	Fault(c *settings.Gateway, placed, webhook bool) error
+	// Fault returns why routes must not use the store, although that may answer. placed says that the registry has accepted
+	// them. It never waits.
+	Fault(placed bool) error
 	// View returns what was last read, and Renew reads it again.
 	View() *registry.View
 	Renew() error
@@ -18,9 +19,7 @@ type Registry interface {
 	NoteRequests(c *settings.Gateway, used func() []int)
 }
 
-func (g *generation) storeFault(rt *route) error {
-	return g.registry.Fault(g.config, g.placed.Load(), rt.Webhook != nil)
-}
+func (g *generation) storeFault() error { return g.registry.Fault(g.placed.Load()) }
 
 // ReportUse returns the indexes of the routes that have had a request, for the registry.
 func (g *Gateway) ReportUse() []int { return g.current.Load().reportUse() }

@@ -140,11 +140,11 @@ type otherStore struct {
 	on atomic.Bool
 }
 
-func (r *otherStore) Fault(c *settings.Gateway, placed, webhook bool) error {
+func (r *otherStore) Fault(placed bool) error {
 	if r.on.Load() {
 		return errors.New("another store")
 	}
-	return r.Registry.Fault(c, placed, webhook)
+	return r.Registry.Fault(placed)
 }
 
 func TestAFailingStoreIsNoMissingRecord(t *testing.T) {

@@ -9,18 +9,16 @@ import (
 
 // This file lets events follow their URL when the routes of a service change (E2), and never into another service (E3).
 
-// succeeds reports whether the route p may take over URLs from old, which is in the entry e.
-func (d *document) succeeds(s service, p, old routing.Place, e entry) bool {
-	sameUpstream := p.Upstream == old.Upstream
+// succeeds reports whether the route p may take over URLs from old.
+func (s service) succeeds(p, old routing.Place) bool {
 	switch {
 	case otherName(p, old):
 		return false
 	case s.alone, sameName(p, old):
 		return true
-	case sameService(p, old): // one secret of a sender can serve several services, each on its own path
-		return sameUpstream || p.Inbox == old.Inbox
 	}
-	return p.Inbox == old.Inbox && p.Service == old.Service && sameUpstream && !d.lives(e) // a restart has replaced all secrets at once
+	// One secret of a sender can serve several services, each on its own path.
+	return sameService(p, old) && (p.Upstream == old.Upstream || p.Inbox == old.Inbox)
 }
 
 // inherit gives the routes of s their heritage. They must have their prefixes. running has the routes before a reload.
@@ -28,7 +26,7 @@ func (d *document) inherit(s service, running routing.Layout) {
 	d.forgetOld() // for the order
 	s.routes.Inherit(running, func(p, old routing.Place) bool { return p.Service == old.Service })
 	for _, e := range d.Entries {
-		s.routes.Inherit(e.Routes, func(p, old routing.Place) bool { return d.succeeds(s, p, old, e) })
+		s.routes.Inherit(e.Routes, s.succeeds)
 	}
 	s.routes.Settle()
 }

@@ -42,7 +42,7 @@ func TestAURLKeepsItsIDsThroughAllChangesOfTheRoutes(t *testing.T) {
 			for _, routes := range steps {
 				if !reloads || g.reload(routes...) != nil { // it is refused if a sender has to change its URL
 					g.stop()
-					g = start(t, m, routes...)
+					g = rollBack(t, m, routes...)
 				}
 				for _, path := range paths {
 					if caller := g.caller(path); callers[path] == "" {
@@ -62,7 +62,6 @@ func TestWhoTakesOverAURL(t *testing.T) {
 		follows       bool
 	}{
 		{"/", "/h", true},
-		{"/", "/h, service: shop", true},
 		{"/, service: shop", "/h, service: shop, secret-env: B, upstream: 'http://new'", true},
 		{"/", "/h, secret-env: B", false},
 		{"/", "/h, upstream: 'http://other'", false},
@@ -71,7 +70,11 @@ func TestWhoTakesOverAURL(t *testing.T) {
 		{"/x", "/h", false},
 	} {
 		m := newMemory()
-		first, second := start(t, m, at(c.first)...), start(t, m, at(c.second)...)
+		route := at(c.first)[0]
+		if !strings.Contains(route, "service") {
+			route = unnamed(route)
+		}
+		first, second := start(t, m, route), rollBack(t, m, at(c.second)...)
 		require.Equal(t, c.follows, second.caller("/h") == "webhook:/", "%+v", c)
 		require.Equal(t, c.follows, len(second.config.Routes[0].EarlierInboxes()) > 0, "%+v", c)
 		if c.follows {
@@ -111,7 +114,7 @@ func TestAServiceRemembersItsSecrets(t *testing.T) {
 	m := newMemory()
 	nameOf := func(secret string) string { return read(t, at("/, secret-env: "+secret)...).Layout()[0].Secrets[0] }
 	g := start(t, m, at("/")...)
-	start(t, m, at("/, secret-env: S, upstream: 'http://staging'")...).stop()
+	start(t, m, at("/, secret-env: S, service: staging")...).stop()
 	require.NoError(t, g.reload(append(at("/, secret-env: B"), "confirm-change: "+routing.SecretCode(nameOf("OLD")))...))
 	for _, route := range []string{"/, secret-env: C", "/h, secret-env: C", "/h, secret-env: C"} {
 		g.stop()

@@ -28,18 +28,15 @@ func (s service) takesOver(p routing.Place) bool {
 	})
 }
 
-// standing says whether the gateways of a route live, and whether the route can have records.
-type standing struct{ lives, counts bool }
-
-// holders yields each route that has stored events under the inbox's configured name.
+// holders yields each route that has stored events under the inbox's configured name, and whether it can have records.
 // A route also holds the names of its earlier routes, because its ids have them.
-func (d *document) holders(inbox string) iter.Seq2[*routing.Place, standing] {
-	return func(yield func(*routing.Place, standing) bool) {
+func (d *document) holders(inbox string) iter.Seq2[*routing.Place, bool] {
+	return func(yield func(*routing.Place, bool) bool) {
 		for _, e := range d.Entries {
 			for i := range e.Routes {
 				p := &e.Routes[i]
 				holds := p.Inbox == inbox || hadInbox(p, inbox) && !hasInbox(e.Routes, inbox)
-				if p.Stores && holds && !yield(p, standing{d.lives(e), d.counts(e, i)}) {
+				if p.Stores && holds && !yield(p, d.counts(e, i)) {
 					return
 				}
 			}
@@ -63,20 +60,16 @@ func (d *document) isForeign(p routing.Place) (foreign bool) {
 
 // neighbours returns the warnings about other services that have the inbox of the route p.
 func (d *document) neighbours(p routing.Place) (warnings []string) {
-	for holder, state := range d.holders(p.Inbox) {
+	for holder, counts := range d.holders(p.Inbox) {
 		switch {
 		case !p.Stores || holder.Prefix() == p.Prefix() || !strings.HasPrefix(p.Prefix(), holder.Prefix()):
 		case otherName(p, *holder):
 			warnings = append(warnings, fmt.Sprintf("The inbox %s belongs to the service '%s'. The service '%s' gets none of its events, and their duplicates run again here. "+
 				"If both are one service, set service: '%[2]s' and restart. If they are two, set prefix: '%[4]s' on this route, which is the prefix that it uses now",
 				p.Inbox, holder.Service, p.Service, p.Prefix()))
-		case !state.counts:
-		case p.Service != "":
+		case counts:
 			warnings = append(warnings, fmt.Sprintf("The inbox %s belongs to another service. This one uses the prefix '%s'. If it has used that inbox before, "+
 				"under another name or an earlier release, its events wait there, and their duplicates run again. Otherwise, set this prefix on the route", p.Inbox, p.Prefix()))
-		default:
-			warnings = append(warnings, fmt.Sprintf("The inbox %s belongs to another service. Its gateways share no secret with this one, which leaves their events alone, and uses the prefix '%s'. "+
-				"Give each service its own name in the setting service. If it is the same service with a new secret, list the old secret too", p.Inbox, p.Prefix()))
 		}
 	}
 	return warnings

@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"cmp"
 	"net/url"
 	"slices"
 
@@ -14,8 +13,8 @@ import (
 // prefix, and with it an inbox and records of its own. Routes without an inbox keep their prefix and get a warning: under a
 // release they may have shared it without harm, and their retries must still find their records.
 //
-// Without the setting service, prefixFor tells services apart by their secrets and upstreams. Its answer is a part of
-// stored keys, so it must not change. Add no further case: the gateway asks for that setting instead.
+// Until v0.14, a route could lack the setting service. The first service with one of its secrets takes over its inbox.
+// The answer of prefixFor is a part of stored keys, so it must not change.
 
 // place gives each route of s that has webhooks the prefix of its service. running has the routes before a reload.
 func (d *document) place(s service, running routing.Layout) {
@@ -23,14 +22,7 @@ func (d *document) place(s service, running routing.Layout) {
 		if p.Inbox == "" || s.alone {
 			continue
 		}
-		prefix := d.prefixFor(s, p, running)
-		p.Naming["prefix"] = prefix
-		for holder, state := range d.holders(p.Inbox) {
-			if !state.lives && holder.Prefix() == prefix && p.Stores && !sameService(p, *holder) {
-				holder.Stores = false // if its gateways come back, the old secret must not lead them into this inbox
-			}
-		}
-		s.routes[i] = p
+		s.routes[i].Naming["prefix"] = d.prefixFor(s, p, running)
 	}
 }
 
@@ -40,8 +32,8 @@ func (d *document) prefixFor(s service, p routing.Place, running routing.Layout)
 			return before.Prefix()
 		}
 	}
-	var all, ours, abandoned, named, living []string
-	for holder, state := range d.holders(p.Inbox) {
+	var all, ours, named []string
+	for holder := range d.holders(p.Inbox) {
 		prefix := holder.Prefix()
 		all = append(all, prefix)
 		switch {
@@ -51,18 +43,10 @@ func (d *document) prefixFor(s service, p routing.Place, running routing.Layout)
 			named = append(named, prefix)
 		case sameService(p, *holder):
 			ours = append(ours, prefix)
-		case state.lives:
-			living = append(living, prefix)
-		case p.Service == holder.Service && p.Upstream == holder.Upstream:
-			abandoned = append(abandoned, prefix)
 		}
 	}
-	ours, abandoned = without(ours, named), without(abandoned, slices.Concat(named, living))
-	switch {
-	case len(ours) > 0:
+	if ours = without(ours, named); len(ours) > 0 {
 		return ours[0]
-	case len(abandoned) == 1: // a restart has replaced all secrets at once
-		return abandoned[0]
 	}
 	switch earlier := d.earlierPrefix(s, p, running); {
 	case earlier != "" && !slices.Contains(all, earlier):
@@ -70,7 +54,7 @@ func (d *document) prefixFor(s service, p routing.Place, running routing.Layout)
 	case !p.Stores, !slices.Contains(all, p.Prefix()):
 		return p.Prefix()
 	}
-	return p.Prefix() + cmp.Or(url.QueryEscape(p.Service), p.Secrets[0]) + ":"
+	return p.Prefix() + url.QueryEscape(p.Service) + ":"
 }
 
 // without returns the prefixes that are not taken, sorted and each once. So the configured one is first.
@@ -89,7 +73,7 @@ func (d *document) earlierPrefix(s service, p routing.Place, running routing.Lay
 	}
 	for _, e := range d.Entries {
 		for _, old := range e.Routes {
-			if fits(old) && d.succeeds(s, p, old, e) {
+			if fits(old) && s.succeeds(p, old) {
 				return old.Prefix()
 			}
 		}

@@ -83,6 +83,11 @@ type gateway struct {
 	idle   []string // the paths of the routes that get no request
 }
 
+const withoutName = " # no service"
+
+// unnamed returns a route without the setting service, as a gateway of v0.14 could leave it in the store.
+func unnamed(route string) string { return route + withoutName }
+
 // read takes lines of the top level, and routes in braces. The value of a secret is the name of its variable.
 func read(t *testing.T, lines ...string) *settings.Gateway {
 	t.Helper()
@@ -98,7 +103,11 @@ func read(t *testing.T, lines ...string) *settings.Gateway {
 	}
 	file := filepath.Join(t.TempDir(), "g.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(top+routes), 0o600))
-	c, err := settings.Read(settings.Input{File: file, NoStore: true, Getenv: func(name string) string { return name }})
+	in := settings.Input{File: file, Flags: map[string][]string{"service": {"shop"}}, Getenv: func(name string) string { return name }}
+	if strings.Contains(routes, withoutName) {
+		in.Flags, in.NoStore = nil, true
+	}
+	c, err := settings.Read(in)
 	require.NoError(t, err)
 	return c
 }
@@ -150,7 +159,7 @@ const (
 	payments = "{path: /pay, scope: shared}"
 )
 
-func TestAStartWarnsOfAChangeUntilItIsConfirmed(t *testing.T) {
+func TestARollbackWarnsOfAChangeUntilItIsConfirmed(t *testing.T) {
 	for change, lines := range map[string][]string{
 		"/pay pass without protection":            {passes},
 		"prefix 'new:' in place of 'httpidem:'":   {passes, "{path: /pay, scope: shared, prefix: 'new:'}"},
@@ -162,7 +171,7 @@ func TestAStartWarnsOfAChangeUntilItIsConfirmed(t *testing.T) {
 		first.stop()
 		var warning string
 		for range 2 { // a second start must not take the mistake for the truth
-			g := start(t, m, lines...)
+			g := rollBack(t, m, lines...)
 			warning = g.warnings()
 			require.Contains(t, warning, change)
 			shown, err := Warnings(t.Context(), m)
@@ -210,7 +219,7 @@ func TestAChangeThatRunsRetriesAgainPointsToTheStepsForStuckOperations(t *testin
 		refused := g.reload(c.after)
 		require.Error(t, refused)
 		g.stop()
-		for _, text := range []string{refused.Error(), start(t, m, c.after).warnings()} {
+		for _, text := range []string{refused.Error(), refusalOf(t, m, c.after), rollBack(t, m, c.after).warnings()} {
 			require.Equal(t, c.points, strings.Contains(text, "missed-retries.md#change-a-scope-or-a-prefix"), text)
 			require.Contains(t, text, c.code)
 		}
@@ -220,7 +229,7 @@ func TestAChangeThatRunsRetriesAgainPointsToTheStepsForStuckOperations(t *testin
 func TestAnotherServiceIsNoChange(t *testing.T) {
 	for _, pair := range [][2]string{
 		{"{scope: shared, service: a, prefix: 'a:'}", "{scope: authorization, service: b, prefix: 'b:'}"},
-		{"{scope: shared, prefix: 'a:'}", "{upstream: 'http://other', scope: shared, prefix: 'b:'}"},
+		{unnamed("{scope: shared, prefix: 'a:'}"), "{upstream: 'http://other', scope: shared, prefix: 'b:'}"},
 		{"{scope: shared, host: a.example, service: a}", "{scope: shared, host: b.example, service: b}"},
 		{"{scope: shared, service: a}", "{upstream: 'http://replica', scope: shared, service: a}"},
 	} {
@@ -232,10 +241,11 @@ func TestAnotherServiceIsNoChange(t *testing.T) {
 
 func TestNamesEndTheDoubtAboutTwoServices(t *testing.T) {
 	m := newMemory()
-	a, b := start(t, m, "{scope: shared, prefix: 'a:'}"), start(t, m, "{scope: shared, prefix: 'b:'}")
-	require.Contains(t, b.warnings(), "give each its own name in the setting service")
-	require.NoError(t, a.reload("{scope: shared, prefix: 'a:', service: a}"))
-	require.NoError(t, b.reload("{scope: shared, prefix: 'b:', service: b}"))
+	oldA, oldB := start(t, m, unnamed("{scope: shared, prefix: 'a:'}")), rollBack(t, m, unnamed("{scope: shared, prefix: 'b:'}"))
+	a, b := start(t, m, "{scope: shared, prefix: 'a:', service: a}"), start(t, m, "{scope: shared, prefix: 'b:', service: b}")
+	require.Contains(t, b.warnings(), "prefix 'b:' in place of 'a:'")
+	oldA.stop()
+	oldB.stop()
 	a.warnings()
 	b.warnings()
 	require.Empty(t, a.warnings()+b.warnings())
@@ -244,9 +254,9 @@ func TestNamesEndTheDoubtAboutTwoServices(t *testing.T) {
 func TestTwoServicesWithOnePrefixAreWarned(t *testing.T) {
 	for _, pair := range [][2]string{
 		{"{path: /a, scope: shared, service: a}", "{path: /b, scope: shared, service: b}"},
-		{"{scope: shared}", "{upstream: 'http://staging', scope: shared}"},
-		{"{webhook: stripe, secret-env: A}", "{webhook: stripe, secret-env: B}"},
-		{"{webhook: stripe, secret-env: A}", "{upstream: 'http://staging', webhook: stripe, secret-env: A}"},
+		{unnamed("{scope: shared}"), "{upstream: 'http://staging', scope: shared}"},
+		{unnamed("{webhook: stripe, secret-env: A}"), "{webhook: stripe, secret-env: B}"},
+		{unnamed("{webhook: stripe, secret-env: A}"), "{upstream: 'http://staging', webhook: stripe, secret-env: A}"},
 	} {
 		m := newMemory()
 		a, b := start(t, m, pair[0]), start(t, m, pair[1])
@@ -263,7 +273,7 @@ func hook(settings string) string {
 
 func TestWhoSharesAnInbox(t *testing.T) {
 	const elsewhere = ", upstream: 'http://staging'"
-	const noName, otherPrefix = "Give each service its own name in the setting service", "their duplicates run again"
+	const otherPrefix = "their duplicates run again"
 	for _, c := range []struct {
 		first, second string
 		stopped       bool // the first, before the second starts
@@ -272,17 +282,19 @@ func TestWhoSharesAnInbox(t *testing.T) {
 	}{
 		{first: "secret-env: A", second: "secret-env: A", shared: true},
 		{first: "secret-env: A", second: "secret-env: [B, A]" + elsewhere, shared: true, warning: "Two services share the prefix"},
-		{first: "secret-env: A", second: "secret-env: A, service: shop", shared: true},
+		{first: "secret-env: A", second: "secret-env: A" + elsewhere, stopped: true, shared: true},
 		{first: "secret-env: A, service: shop", second: "secret-env: B, service: shop", shared: true},
-		{first: "secret-env: A", second: "secret-env: B", stopped: true, shared: true},
-		{first: "secret-env: A", second: "secret-env: B", warning: noName},
-		{first: "secret-env: A", second: "secret-env: B" + elsewhere, stopped: true, warning: noName},
+		{first: "secret-env: A", second: "secret-env: B", warning: otherPrefix},
 		{first: "secret-env: A", second: "secret-env: B, service: staging", stopped: true, warning: otherPrefix},
 		{first: "secret-env: A, service: shop", second: "secret-env: A, service: staging", warning: otherPrefix},
 		{first: "secret-env: A, service: shop", second: "secret-env: A, service: staging", stopped: true, warning: otherPrefix},
 	} {
 		m := newMemory()
-		first := start(t, m, hook(c.first))
+		route := hook(c.first)
+		if !strings.Contains(route, "service") {
+			route = unnamed(route)
+		}
+		first := start(t, m, route)
 		if c.stopped {
 			first.stop()
 		}
@@ -300,7 +312,7 @@ func TestWhoSharesAnInbox(t *testing.T) {
 		first.stop()
 		second.stop()
 		require.Equal(t, second.inbox(), start(t, m, hook(c.second)).inbox(), "it starts alone: %+v", c)
-		back := start(t, m, hook(c.first))
+		back := start(t, m, route)
 		require.Equal(t, "/h", back.inbox(), "%+v", c)
 		require.Empty(t, back.warnings(), "%+v", c)
 	}
@@ -333,10 +345,9 @@ func TestANewSenderNeedsNoConfirmation(t *testing.T) {
 
 func TestAnInboxStaysWithItsService(t *testing.T) {
 	m := newMemory()
-	production, staging := start(t, m, hook("secret-env: A")), start(t, m, hook("secret-env: S"))
+	production, staging := start(t, m, hook("secret-env: A")), start(t, m, hook("secret-env: S, service: staging"))
 	own := staging.inbox()
 	require.NoError(t, production.reload(hook("secret-env: B")))
-	require.NoError(t, staging.reload(hook("secret-env: T")))
 	require.NoError(t, staging.reload(hook("secret-env: T, service: staging")))
 	require.Empty(t, production.warnings())
 	require.Equal(t, []string{"/h", own}, []string{production.inbox(), staging.inbox()})
@@ -345,23 +356,15 @@ func TestAnInboxStaysWithItsService(t *testing.T) {
 
 	moved := newMemory()
 	moved.old = m
-	start(t, moved, "{upstream: 'http://third', pass: true}")
+	start(t, moved, "{service: third, scope: shared}")
 	require.Equal(t, own, start(t, moved, hook("secret-env: T, service: staging")).inbox())
 }
 
 func TestNamesSeparateServicesWithOneSecret(t *testing.T) {
 	m := newMemory()
-	a, b := start(t, m, hook("secret-env: A")), start(t, m, hook("secret-env: A"))
-	require.NoError(t, a.reload(hook("secret-env: A, service: a")))
-	b.stop()
+	start(t, m, unnamed(hook("secret-env: A")))
+	a := start(t, m, hook("secret-env: A, service: a"))
 	require.Equal(t, []string{"/h", "httpidem:b:/h"}, []string{a.inbox(), start(t, m, hook("secret-env: A, service: b")).inbox()})
-}
-
-func TestAReplacedSecretDoesNotLeadBack(t *testing.T) {
-	m := newMemory()
-	start(t, m, hook("secret-env: A"), payments).stop()
-	require.Equal(t, "/h", start(t, m, hook("secret-env: B")).inbox())
-	require.NotEqual(t, "/h", start(t, m, hook("secret-env: A")).inbox())
 }
 
 func TestTheIDOfTheStore(t *testing.T) {
@@ -369,14 +372,16 @@ func TestTheIDOfTheStore(t *testing.T) {
 	first, second := start(t, m, payments), start(t, m, payments)
 	id := first.View().StoreID
 	require.Equal(t, []any{true, false, id}, []any{first.View().NewStore, second.View().NewStore, second.View().StoreID})
-	pinned := start(t, m, "store-id: "+id, payments)
+	pinned, careless := start(t, m, "store-id: "+id, payments), start(t, m, "store-id: any", payments)
 
 	clear(m.values)
 	require.ErrorIs(t, pinned.Renew(t.Context(), pinned.config), store.ErrOtherStore)
+	require.ErrorContains(t, first.Renew(t.Context(), first.config), "expected id "+id+": it has no id")
 	require.Empty(t, m.values, "nothing is written to the wrong store")
-	require.Contains(t, first.warnings(), "emptied or replaced while a gateway ran. Its id was "+id)
+	require.Empty(t, careless.warnings())
+	require.ErrorIs(t, second.Renew(t.Context(), second.config), store.ErrOtherStore)
 	_, err := New(m, m).Join(t.Context(), pinned.config)
-	require.ErrorContains(t, err, fmt.Sprintf("its id is %q", first.View().StoreID))
+	require.ErrorContains(t, err, fmt.Sprintf("its id is %q", careless.View().StoreID))
 }
 
 func TestAStoreThatCannotRemember(t *testing.T) {
@@ -400,7 +405,7 @@ func TestTheDocumentStaysSmallAndQuiet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemory()
 		for i := range maxDead + 20 {
-			start(t, m, fmt.Sprintf("{upstream: 'http://app-%d', scope: shared}", i)).stop()
+			start(t, m, fmt.Sprintf("{service: app-%d, scope: shared}", i)).stop()
 		}
 		replicas := []*gateway{start(t, m, payments), start(t, m, payments), start(t, m, payments)}
 		d, err := decode(m.values[routesKey], time.Now())
@@ -419,17 +424,15 @@ func TestTheDocumentStaysSmallAndQuiet(t *testing.T) {
 
 func TestAStartWithoutTheIDOrTheRoutes(t *testing.T) {
 	m := newMemory()
-	join := func(downKey string, lines ...string) [2]bool {
+	joins := func(downKey string, lines ...string) bool {
 		m.downKey = downKey
-		g := New(m, m)
-		_, err := g.Join(t.Context(), read(t, append(lines, "{scope: shared}")...))
-		return [2]bool{g.KnowsStore(), err == nil}
+		_, err := New(m, m).Join(t.Context(), read(t, append(lines, "{scope: shared}")...))
+		return err == nil
 	}
-	require.Equal(t, [2]bool{false, false}, join(store.IDKey), "the store may have lost its routes")
-	require.Equal(t, [2]bool{true, true}, join(""))
-	require.Equal(t, [2]bool{false, true}, join(store.IDKey))
+	require.False(t, joins(store.IDKey), "the store may have lost its routes")
+	require.True(t, joins(""))
+	require.True(t, joins(store.IDKey))
 	id := "store-id: " + string(m.values[store.IDKey])
-	require.Equal(t, [2]bool{false, false}, join(store.IDKey, id))
-	require.Equal(t, [2]bool{true, false}, join(routesKey, id))
-	require.Equal(t, [2]bool{false, false}, join(routesKey, "store-id: K7Q2M4XWZ3TB6RJ5AFYDHNCE2L"))
+	require.False(t, joins(store.IDKey, id))
+	require.False(t, joins(routesKey, id))
 }

@@ -97,8 +97,12 @@ func TestARouteCountsWhileItCanHaveRecords(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMemory()
 				c.past(t, m)
-				g := start(t, m, otherScope)
-				if c.counts > 0 {
+				var g *gateway
+				if c.counts == 0 {
+					g = start(t, m, otherScope)
+				} else {
+					refusalOf(t, m, otherScope)
+					g = rollBack(t, m, otherScope)
 					time.Sleep(c.counts - time.Minute)
 					require.Contains(t, g.warnings(), "scope 'authorization' in place of 'shared'")
 					time.Sleep(3 * time.Minute)
@@ -112,7 +116,7 @@ func TestARouteCountsWhileItCanHaveRecords(t *testing.T) {
 func TestAChangeIsUndone(t *testing.T) {
 	m := newMemory()
 	start(t, m, payments).stop()
-	wrong := start(t, m, otherScope).unused("/pay")
+	wrong := rollBack(t, m, otherScope).unused("/pay")
 	require.NotEmpty(t, wrong.warnings())
 	require.NoError(t, wrong.reload(payments))
 	require.Empty(t, wrong.warnings())
@@ -160,7 +164,7 @@ func TestACanaryProtectsAFurtherPath(t *testing.T) {
 	second.stop()
 	require.Empty(t, stable.warnings())
 
-	require.Contains(t, start(t, m, passes).warnings(), "/pay pass without protection", "this canary protects less")
+	require.Contains(t, refusalOf(t, m, passes), "/pay pass without protection", "this canary protects less")
 	canary().stop()
 	require.Contains(t, stable.warnings(), "/refund pass without protection", "retries of its requests run again")
 }

@@ -163,7 +163,7 @@ func groups(s *scene) {
 	}
 
 	p := s.openSmall(1)
-	p.id = "of another store" // as behind a pooler, no new connection has checked it
+	p.options.ID = "of another store" // as behind a pooler, no new connection has checked it
 	a := s.attempts(p, "elsewhere")[0]
 	require.ErrorContains(s, s.inGroup(p, a.claim)[0](), store.ErrOtherStore.Error())
 	require.Zero(s, s.commits(a))

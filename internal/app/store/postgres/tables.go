@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/hapaxkv/hapax/internal/app/store"
 	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
 	"github.com/hapaxkv/hapax/internal/sqltable"
@@ -38,8 +39,8 @@ type tables struct {
 
 	given, schema, name string // the option table, and its parts
 	use                 use
-	id                  string  // the setting store-id
-	successor           *tables // the new store of a migration, if that is PostgreSQL too
+	options             store.Options // for the id that the store must have
+	successor           *tables       // the new store of a migration, if that is PostgreSQL too
 
 	ready    atomic.Pointer[layout]
 	outdated atomic.Pointer[error] // a later release has changed the tables since they were ready
@@ -167,7 +168,7 @@ func (t *tables) inboxTables(ctx context.Context) (pginbox.Tables, error) {
 	if err := t.create(ctx); err != nil {
 		return pginbox.Tables{}, err
 	}
-	l := t.ready.Load()
+	l := t.pinnedLayout()
 	inbox := l.inbox
 	inbox.Check = l.idCheck
 	return inbox, nil

@@ -424,8 +424,10 @@ func (s site) behindAPooler() {
 	s.wantFilled(p, "a")
 
 	target := s.url("hapax", "&pool_max_conns=1")
-	p = s.closing(target.Open(store.Options{ID: id}))
+	pin := new(store.Pin)
+	p = s.closing(target.Open(store.Options{Pin: pin}))
 	s.wantFilled(p, "a")
+	pin.Set(id) // after the tables have been found
 	storetest.RunStore(s.T, p)
 	ctx, q := s.Context(), request(p, operation.Hold, "b")
 	for name, write := range map[string]func() error{

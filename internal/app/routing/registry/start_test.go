@@ -1,0 +1,99 @@
+package registry
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// refusalOf returns the error of a start that must be refused.
+func refusalOf(t *testing.T, m *memory, lines ...string) string {
+	t.Helper()
+	_, err := New(m, m).Join(t.Context(), read(t, lines...))
+	require.ErrorIs(t, err, ErrUnconfirmed)
+	return err.Error()
+}
+
+// rollBack starts routes that have run on the store long ago.
+func rollBack(t *testing.T, m *memory, lines ...string) *gateway {
+	t.Helper()
+	d, err := decode(m.values[routesKey], time.Now())
+	require.NoError(t, err)
+	d.Retired = append(d.Retired, routesDigest(read(t, lines...).Layout()))
+	m.values[routesKey] = d.encode()
+	return start(t, m, lines...)
+}
+
+func TestAStartRefusesAChangeUntilItIsConfirmed(t *testing.T) {
+	for change, lines := range map[string][]string{
+		"/pay pass without protection":            {passes},
+		"prefix 'new:' in place of 'httpidem:'":   {passes, "{path: /pay, scope: shared, prefix: 'new:'}"},
+		"scope 'authorization' in place of 'shar": {"{scope: authorization, upstream: 'http://green'}"},
+	} {
+		m := newMemory()
+		start(t, m, passes, payments).stop()
+		refusal := refusalOf(t, m, lines...)
+		require.Contains(t, refusal, change)
+		require.Regexp(t, `confirm-change: \[change-\w+\]\. As a flag, that is --confirm-change change-\w+$`, refusal)
+		require.Equal(t, refusal, refusalOf(t, m, lines...), "a second start must not take the mistake for the truth")
+
+		confirmed := start(t, m, append(lines, confirmation(refusal))...)
+		require.Empty(t, confirmed.warnings())
+		confirmed.stop()
+		require.Empty(t, start(t, m, lines...).warnings(), "the confirmation is needed only once")
+	}
+}
+
+func TestAStartComparesAgainIfAnotherGatewayWasQuicker(t *testing.T) {
+	m := newMemory()
+	m.beforeSwap = func() { start(t, m, payments) }
+	require.Contains(t, refusalOf(t, m, otherScope), "scope 'authorization' in place of 'shared'")
+}
+
+func TestRoutesThatHaveRunAlwaysStart(t *testing.T) {
+	for _, old := range []string{payments, unnamed("{path: /pay, scope: shared}"), "{path: /pay, scope: shared, upstream: 'http://blue'}"} {
+		m := newMemory()
+		start(t, m, "{path: /pay, scope: shared, service: other, prefix: other, upstream: 'http://other'}")
+		stable := start(t, m, old)
+		canary := start(t, m, otherScope, confirmation(refusalOf(t, m, otherScope)))
+		start(t, m, payments).stop()
+		stable.stop()
+		require.Empty(t, canary.warnings(), "it forgets the entry of the old routes")
+		canary.stop()
+		start(t, m, otherScope).stop()
+
+		moved := newMemory()
+		moved.old = m
+		for _, store := range []*memory{moved, m} {
+			require.Contains(t, start(t, store, payments).warnings(), "scope 'shared' in place of 'authorization'", old)
+			refusalOf(t, store, "{path: /pay, scope: 'header:User'}")
+		}
+	}
+}
+
+// A deploy that restarts the gateways must get as far as one that reloads them.
+func TestAStartAcceptsTheChangesThatTheLastGatewaysHad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory()
+		start(t, m, otherScope).stop()
+		time.Sleep(time.Second)
+		rollBack(t, m, payments).stop()
+		time.Sleep(time.Second)
+		refusalOf(t, m, otherScope, refunds)
+		require.Contains(t, start(t, m, payments, refunds).warnings(), "scope 'shared' in place of 'authorization'")
+	})
+}
+
+func TestTheRetiredRoutesStayFewAndKeepTheirDigest(t *testing.T) {
+	m := newMemory()
+	for i := range maxDead + 5 {
+		start(t, m, payments, fmt.Sprintf("{path: /%d, pass: true}", i)).stop()
+	}
+	d, err := decode(m.values[routesKey], time.Now())
+	require.NoError(t, err)
+	require.Len(t, d.Retired, maxDead)
+	require.Equal(t, "1ccaf08e6fb17094", routesDigest(read(t, passes, payments, hook("secret-env: A")).Layout()))
+}
