@@ -32,6 +32,9 @@ func undoAMistake(t *testing.T, nodes int) {
 	first := s.machines[0]
 	s.machines = s.machines[:nodes]
 	s.unpack(harness.HapaxProgram(t), todaysServer(t))
+	// Payments go on after the flush, as they do with a client library. Any other gateway would soon refuse them.
+	routes := s.archive + "/gateway.yaml"
+	harness.WriteText(t, routes, "store-id: any\n"+string(harness.Read(t, routes)))
 	for _, step := range []string{"Install", "TLS and users", "Memory and disk", "Start the server and the gateway", "Alerts"} {
 		s.follow(step)
 	}

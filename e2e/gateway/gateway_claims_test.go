@@ -94,6 +94,7 @@ func TestAnAuthServiceKeepsTheRecordsOfSeveralClaims(t *testing.T) {
 	g.Stop(syscall.SIGTERM)
 
 	g.Command = append(g.Command[:slices.Index(g.Command, "--scope")], "--scope", "auth:"+service.URL)
+	g.Command = append(g.Command, confirmationOf(t, "scope 'auth:", "--dir", g.Dir+"/data", "--upstream", service.URL, "--scope", "auth:"+service.URL)...)
 	g.Start()
 	harness.WantEqual(t, "payout 1", pay("sub=Lee%2C%20Ann|100%25,org_id=7"))
 	for i, other := range []string{"Lee, Ann|100%", "sub=Lee, Ann|100%,org_id=7", "sub=Lee%2C%20Ann%7C100%25,org_id=7", "org_id=7,sub=Lee%2C%20Ann|100%25"} {
