@@ -36,7 +36,7 @@ func TestARouteKeepsTheEventsThatNoOtherInherits(t *testing.T) {
 		g.event("/a", "a", "Customer: 1")
 		g.event("/b", "b", "Customer: 1")
 		g.event("/passes", "c", "Customer: 1")
-		f.restart(g, hooks("/"), hooks("/a"), "path: /passes, pass: true")
+		f.restart(g, hooks("/"), hooks("/a"), "path: /passes, pass: true", "confirm-change: change-efa8b2b7")
 		f.setPaused(false, "/")
 		f.ranOnce("a", "b", "c")
 		require.Equal(f, []string{"/a", "/", "/"}, f.service.headers(routeHeader))
