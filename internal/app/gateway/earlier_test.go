@@ -113,7 +113,7 @@ func TestACustomSenderGetsTheBodyThatItNeeds(t *testing.T) {
 	t.Parallel()
 	shared, s := newStore(t), newService(t, nil)
 	for i, c := range [][2]string{{"Hello API Event Received", "text/plain"}, {`{"ok":true}`, "application/json"}} {
-		g := startOn(t, shared, s.URL, oneRoute(fmt.Sprintf("webhook: custom, secret-env: S, id: 'body:id', signature-header: S, inbox: true, prefix: p%d, ack-body: '%s'", i, c[0])))
+		g := startOn(t, shared, s.URL, oneRoute(fmt.Sprintf("webhook: custom, secret-env: S, id: 'body:id', signature-header: S, inbox: true, prefix: p%d, service: s%[1]d, ack-body: '%s'", i, c[0])))
 		for range 2 {
 			a := g.sends(`{"id":"1"}`).is(t, 200, "")
 			require.Equal(t, c[0], a.body)

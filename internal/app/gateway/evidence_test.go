@@ -13,6 +13,13 @@ import (
 
 const scopeWarning = "scope 'authorization' in place of 'shared'"
 
+// refusesScope stops g, and expects that a gateway with this route then refuses to start.
+func (f *fleet) refusesScope(g *running, route string) {
+	f.Helper()
+	g.stop()
+	require.ErrorContains(f, refusalOf(f.T, new(f.options), f.upstream.URL, fileOf(route)), scopeWarning)
+}
+
 func TestRecordsFromBeforeTheRegistryCount(t *testing.T) {
 	for _, mode := range []string{"hold", "strict"} {
 		t.Run(mode, func(t *testing.T) {
@@ -25,8 +32,7 @@ func TestRecordsFromBeforeTheRegistryCount(t *testing.T) {
 
 				f.restart(f.start(other+", scope: shared"), other+", scope: authorization")
 				require.Empty(f, f.alarms())
-				f.restart(f.start(shop+", scope: shared"), shop+", scope: authorization")
-				require.Contains(f, f.alarms(), scopeWarning)
+				f.refusesScope(f.start(shop+", scope: shared"), shop+", scope: authorization")
 			})
 		})
 	}
@@ -36,14 +42,15 @@ func TestAnUnknownOutcomeCountsUntilItIsResolved(t *testing.T) {
 	withFleet(t, func(f *fleet) {
 		const route = "retention: 1m, unknown-on: [502], scope: "
 		f.status.Store(http.StatusBadGateway)
-		g := f.start(route + "shared")
+		g := f.restart(f.start(route+"authorization"), route+"shared")
 		g.do("POST /", "pay", "Idempotency-Key: k")
 		g = f.restart(g, route+"shared")
 		time.Sleep(2 * time.Minute)
 		g.reload(f.upstream, fileOf(route+"authorization"))
 		require.Contains(f, g.logged("Refused to reload.*"), scopeWarning)
-		f.gateways = nil // their logs have the warning already
-		g = f.restart(g, route+"authorization")
+		require.ErrorIs(f, refusalOf(f.T, new(f.options), f.upstream.URL, fileOf(route+"'header:User'")), registry.ErrUnconfirmed)
+		f.gateways = nil                        // their logs have the warning already
+		g = f.restart(g, route+"authorization") // these routes have run before
 		require.Contains(f, f.alarms(), scopeWarning)
 
 		stuck, err := ops.List(f.Context(), f.store.Operations(), ops.Filter{}, nil)
@@ -68,7 +75,6 @@ func TestAUserWhoMayNotSearchTrustsOnlyAnEmptyStore(t *testing.T) {
 		g.do("POST /", "pay", "Idempotency-Key: k").is(f.T, http.StatusOK, "")
 		g.stop()
 		f.forgetGateways()
-		f.restart(f.start("scope: shared"), "scope: authorization")
-		require.Contains(f, f.alarms(), scopeWarning)
+		f.refusesScope(f.start("scope: shared"), "scope: authorization")
 	})
 }

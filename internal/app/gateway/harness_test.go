@@ -201,7 +201,7 @@ func (g *running) run(dial func(context.Context, string, string) (net.Conn, erro
 	})
 	g.t.Cleanup(g.stop)
 	until(g.t, func() bool { return len(ended) > 0 || strings.Contains(g.out.String(), "url=") })
-	require.Empty(g.t, ended, "the gateway does not start")
+	require.Zero(g.t, len(ended), "the gateway does not start")
 	g.url = g.logged(`url=(\S+)`)
 }
 

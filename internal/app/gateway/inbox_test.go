@@ -127,7 +127,7 @@ func TestEachSendersEventIsSignedAgain(t *testing.T) {
 			_, err := strict.Load().Verify(r, body, time.Now())
 			verified <- err
 		})
-		route := "inbox: true, tolerance: 2h, prefix: " + name + ", webhook: " + name + ", secret-file: " + file
+		route := "inbox: true, tolerance: 2h, service: " + name + ", prefix: " + name + ", webhook: " + name + ", secret-file: " + file
 		if name == "adyen" {
 			route += ", id-version: 2"
 		}
@@ -253,7 +253,7 @@ func TestARouteChangesBetweenBothWays(t *testing.T) {
 	g.accepts("waits", "repeated")
 	g.stop()
 
-	gone := startOn(t, store, s.URL, "admin: 127.0.0.1:0\n"+oneRoute("scope: shared"))
+	gone := startConfirming(t, store, s.URL, "admin: 127.0.0.1:0\n"+oneRoute("scope: shared"))
 	gone.logged(`undelivered events of a route that this gateway lacks.* route=/ waiting=2`)
 	require.Contains(t, gone.scrape(), `hapax_gateway_inbox_events{route="/",state="waiting"} 2`)
 	gone.stop()

@@ -205,7 +205,7 @@ func TestServicesThatShareAStore(t *testing.T) {
 	store, s := newStore(t), newService(t, nil)
 	startOn(t, store, s.URL, oneRoute(shared)).pay("k").is(t, 201, "run 1")
 	startOn(t, store, s.URL, oneRoute(shared)).pay("k").is(t, 201, "run 1")
-	startOn(t, store, s.URL, oneRoute(shared+", prefix: other")).pay("k").is(t, 201, "run 2")
+	startOn(t, store, s.URL, oneRoute(shared+", service: other, prefix: other")).pay("k").is(t, 201, "run 2")
 }
 
 func TestRoutesForTwoAddressesDoNotShareResponses(t *testing.T) {

@@ -25,7 +25,7 @@ func TestMissingCredentialsGetAChallenge(t *testing.T) {
 		github:                        `Signature realm="webhook"`,
 		"scope: 'jwt:sub', jwks: UPSTREAM, issuer: a, audience: b": `Bearer realm="api"`,
 	} {
-		g := startOn(t, store, s.URL, oneRoute(route))
+		g := startConfirming(t, store, s.URL, oneRoute(route))
 		require.Equal(t, want, g.pay("k").is(t, 401, "").header.Get("WWW-Authenticate"), route)
 	}
 }

@@ -97,7 +97,7 @@ func changeRoutes(t *testing.T, changes map[string][2]proof) (*running, func(pat
 	}
 	g.stop()
 
-	g = startOn(t, store, s.URL, fileOf(routes[1]...))
+	g = startConfirming(t, store, s.URL, fileOf(routes[1]...))
 	for path := range changes {
 		require.NoError(t, g.inboxes.SetPaused(t.Context(), path, false))
 	}
@@ -177,7 +177,7 @@ func TestAForgedEventStaysBlockedAfterAChangeOfProof(t *testing.T) {
 
 		for _, file := range files {
 			g.stop()
-			g = startOn(t, store, s.URL, file)
+			g = startConfirming(t, store, s.URL, file)
 			g.setPaused(false)
 			require.Regexp(t, "^blocked .*probably forged", g.firstOutcome("/"), name)
 		}

@@ -152,7 +152,7 @@ func TestTheBackgroundAsksOnlyAboutItsOwnService(t *testing.T) {
 // Two gateways share a store and a prefix. The retry of a request that the first has begun comes to the second.
 func TestARetryAsksOnlyAboutItsOwnService(t *testing.T) {
 	t.Parallel()
-	store, shared := newStore(t), obeying(t, byKey(new(sync.Map)))
+	shared := obeying(t, byKey(new(sync.Map)))
 	own, common := ", reconcile: /reconcile", ", reconcile: '"+shared.URL+"/reconcile'"
 	const asks, warns = "", "does not name this service"
 	for name, c := range map[string]struct {
@@ -171,9 +171,9 @@ func TestARetryAsksOnlyAboutItsOwnService(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			route := func(settings string) string {
-				return oneRoute("scope: shared, prefix: " + name + strings.Replace(settings, ", reconcile:", ", reconcile-after: 10ms, reconcile:", 1))
+				return oneRoute("scope: shared" + strings.Replace(settings, ", reconcile:", ", reconcile-after: 10ms, reconcile:", 1))
 			}
-			s := obeying(t, byKey(new(sync.Map)))
+			store, s := newStore(t), obeying(t, byKey(new(sync.Map)))
 			first := startNamedOrNot(t, store, s.URL, route(c.first))
 			if !c.sameUpstream {
 				s = obeying(t, byKey(new(sync.Map)))

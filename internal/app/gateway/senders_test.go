@@ -66,7 +66,7 @@ func TestTheInboxStoresNoToken(t *testing.T) {
 			r.Path += "&t=" + url.QueryEscape(token)
 			return r.With("X-Original-Uri", r.Path)
 		}
-		route := fmt.Sprintf("inbox: true, service: s, retry-delay: 1h, prefix: p%d, ", i)
+		route := fmt.Sprintf("inbox: true, service: s%d, retry-delay: 1h, prefix: p%[1]d, ", i)
 		g := startOn(t, store, s.URL, oneRoute(route+withToken(t, place, old)))
 		name := g.firstRoute().InboxName()
 		require.NoError(t, g.inboxes.SetPaused(t.Context(), name, true))

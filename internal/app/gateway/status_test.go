@@ -74,7 +74,7 @@ func TestTheStatusOfEachEnding(t *testing.T) {
 			}
 			w.Header().Set(outcomeHeader, ending)
 		})
-		g := startOn(t, store, s.URL, oneRoute(withStatus+", lease: 1h, store-body: false, mode: "+mode+", prefix: '"+mode+":'"))
+		g := startOn(t, store, s.URL, oneRoute(withStatus+", lease: 1h, store-body: false, mode: "+mode+", service: "+mode+", prefix: '"+mode+":'"))
 		for ending, want := range states {
 			payment := g.inBackground(func() answer { return g.pay(ending, asAnn) })
 			<-arrived

@@ -133,7 +133,7 @@ func TestWhichRequestsOfTwoCallersAreCounted(t *testing.T) {
 		{"two contexts", ", profile: stripe", headers{"Stripe-Context: a"}, headers{"Stripe-Context: b"}, false},
 		{"the watch is off", ", watch-retries: false", nil, nil, false},
 	} {
-		g := startOn(t, store, s.URL, oneRoute(fmt.Sprintf("%s, prefix: p%d%s", perUser, i, c.route)))
+		g := startOn(t, store, s.URL, oneRoute(fmt.Sprintf("%s, prefix: p%d, service: s%[2]d%s", perUser, i, c.route)))
 		before := s.runs.Load()
 		g.pay(uuid(i), append(c.first, ann)...)
 		g.pay(uuid(i), append(c.second, bob)...)

@@ -44,7 +44,7 @@ func TestTheUpstreamNamesTheCaller(t *testing.T) {
 	for i, c := range []struct{ upstream, settings string }{
 		{overTCP.URL, ""}, {withHTTP2.h2cURL(), ""}, {withTLS.URL, trust}, {"unix:" + socket, ""},
 	} {
-		g := startOn(t, store, c.upstream, oneRoute(fmt.Sprint("scope: 'auth:/whoami?v=1', prefix: p", i, c.settings)))
+		g := startOn(t, store, c.upstream, oneRoute(fmt.Sprint("scope: 'auth:/whoami?v=1', prefix: p", i, ", service: s", i, c.settings)))
 		g.pay("k", "Host: a.example", "Cookie: ann").is(t, 200, "receipt of ann at a.example")
 		g.pay("k", "Host: a.example", "Cookie: bob").is(t, 200, "receipt of bob at a.example")
 		g.pay("k", "Host: b.example", "Cookie: ann").is(t, 200, "receipt of ann at b.example")
