@@ -117,7 +117,7 @@ func (b *inboxRun) start(inbox, serviceUp bool, flags ...string) (*process, erro
 		}
 		store = "--store=" + db.url()
 	}
-	line := []string{b.program, "gateway", "--listen", "ADDRESS", store, "--service", "bench", "--upstream", upstream, "--webhook", "github", "--secret-file", "secret"}
+	line := []string{b.program, "gateway", "--listen", "ADDRESS", store, "--service", "shop", "--upstream", upstream, "--webhook", "github", "--secret-file", "secret"}
 	if inbox {
 		line = append(line, "--inbox")
 	} else {

@@ -57,7 +57,7 @@ func TestGatewayStartsBeforeItsStore(t *testing.T) {
 		return []string{"--upstream", service.URL, "--scope", "shared", "--store", "redis://:" + password + "@127.0.0.1:" + port}
 	}
 	g, wrong := harness.StartGateway(t, append(args("right"), "--admin", admin)...), harness.StartGateway(t, args("wrong")...)
-	inbox := harness.StartGateway(t, "--upstream", service.URL, "--webhook", "github", "--secret-env", "SECRET", "--inbox", "--store", "redis://:right@127.0.0.1:"+port)
+	inbox := harness.StartGateway(t, "--upstream", service.URL, "--webhook", "github", "--secret-env", "SECRET", "--inbox", "--service", "hooks", "--store", "redis://:right@127.0.0.1:"+port)
 	harness.WaitForPage(t, "http://"+admin+"/healthz", "alive")
 	harness.WaitForPage(t, "http://"+admin+"/readyz", "the store does not answer")
 	harness.WaitForPage(t, "http://"+admin+"/readyz?exclude=store", "has not answered since the start")

@@ -27,7 +27,7 @@ func TestGatewayPausedAtRandom(t *testing.T) {
 		var allReleased, allTwice int
 		for i, service := range []*harness.WebProgram{harness.StartService(t, "node"), startCharges(t)} {
 			prefix := fmt.Sprint("service", i, ":")
-			args := []string{"--store", store.url, "--service", "shop", "--upstream", service.URL(), "--scope", "shared", "--prefix", prefix, "--new-keys", "off"}
+			args := []string{"--store", store.url, "--service", prefix, "--upstream", service.URL(), "--scope", "shared", "--prefix", prefix, "--new-keys", "off"}
 			port := testserver.FreePort(t)
 			g := harness.StartWebProgram(t, t.TempDir(), port, append([]string{
 				"env", "GOMAXPROCS=1", harness.HapaxProgram(t), "gateway", "--listen", "127.0.0.1:" + port, "--lease", pauseLease.String(),

@@ -45,7 +45,11 @@ func TestPostgresReplaysAfterAChangeToOrFromStrictMode(t *testing.T) {
 	pg, service := testserver.StartPostgres(t), startPathCounter(t)
 	var paths []string
 	for _, mode := range []string{"hold", "strict", "lease"} {
-		g := harness.StartGateway(t, "--store", pg.URL(), "--upstream", service.url, "--scope", "shared", "--mode", mode, "--upstream-probe=false")
+		args := []string{"--store", pg.URL(), "--upstream", service.url, "--scope", "shared", "--mode", mode, "--upstream-probe=false"}
+		if paths != nil {
+			args = append(args, confirmationOf(t, "mode '"+mode, args...)...)
+		}
+		g := harness.StartGateway(t, args...)
 		paths = append(paths, "/"+mode)
 		for _, path := range paths {
 			harness.WaitFor(t, func() bool {

@@ -103,7 +103,7 @@ func newGrowingShop(t *testing.T) *growingShop {
 		to+"path: /hook, service: shop, webhook: github, secret-env: SECRET, inbox: true, retry-delay: 10ms")}
 	args = append(args, "--store-id", storeIDOf(t, append(args, "--store", s.url)...))
 	s.gateway = harness.StartGateway(t, append(args, "--store", s.url, "--admin", s.admin)...)
-	s.plain = harness.StartGateway(t, "--upstream", service.URL, "--scope", "shared", "--prefix", "plain:", "--new-keys", "off", "--store", "plain:pw@"+s.All[0].Nodes[0].String())
+	s.plain = harness.StartGateway(t, "--upstream", service.URL, "--scope", "shared", "--service", "plain", "--prefix", "plain:", "--new-keys", "off", "--store", "plain:pw@"+s.All[0].Nodes[0].String())
 	s.ops, s.inbox = harness.OperatorAt(t, s.url), harness.OperatorAt(t, s.url)
 	s.inbox.Tool = "inbox"
 	return s

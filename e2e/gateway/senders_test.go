@@ -60,7 +60,7 @@ func receiveFromEachSender(t *testing.T, inbox bool, flags []string) {
 	service := startPathCounter(t)
 	config := testsender.Routes(t, sendersFile, func(path string) []string {
 		stores := inbox && path != "/discord-interactions"
-		return []string{"upstream: " + service.url, "service: shop", fmt.Sprint("inbox: ", stores), fmt.Sprint("prefix: ", inbox), "lease: 1h", "tolerance: 1h"}
+		return []string{"upstream: " + service.url, fmt.Sprint("service: shop-", inbox), fmt.Sprint("inbox: ", stores), fmt.Sprint("prefix: ", inbox), "lease: 1h", "tolerance: 1h"}
 	})
 	g := harness.StartGateway(t, append(flags, "--config", config)...)
 	want, began := map[string]int{}, time.Now()

@@ -70,7 +70,7 @@ func streamThroughFailures(t *testing.T, store string, endLeases, killStore, sta
 	s.WantBreak()
 	g.Start()
 
-	leaseMode, successor := []string{"--store", store, "--mode", "lease", "--prefix", "leased:"}, harness.StartModel(t, nil)
+	leaseMode, successor := []string{"--store", store, "--mode", "lease", "--service", "leased", "--prefix", "leased:"}, harness.StartModel(t, nil)
 	s = openStream(t, startStreaming(t, m, leaseMode...), "lease")
 	endLeases()
 	successor.Finish("lease")

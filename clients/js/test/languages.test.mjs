@@ -56,7 +56,7 @@ async function gateway(t, upstream, mode) {
       '--store',
       server.url,
       '--service',
-      'shop',
+      mode,
       '--listen',
       `${host}:${port}`,
       '--mode',
