@@ -112,7 +112,7 @@ func TestGatewayPausedAtEachWait(t *testing.T) {
 			{name: "claim", route: payment, service: node, toStore: store.claim},
 			{name: "connecting", route: payment, service: node, toService: "hapax-probe"},
 			{name: "announcement", route: payment, service: node, toService: "hapax-probe", warm: true},
-			{name: "further-try", route: payment, service: gunicorn, toService: "hapax-probe", firstFails: true},
+			{name: "further-try", route: payment + ", upstream-receipt: true", service: gunicorn, toService: "hapax-probe", firstFails: true},
 			{name: "100-continue", route: payment, service: gunicorn, toService: "^POST ", headIsOut: true},
 			{name: "webhook-claim", route: webhook, service: node, toStore: store.claim},
 			{name: "webhook-connecting", route: webhook + withCA, service: secure, toService: "."},
@@ -247,7 +247,7 @@ func (p *pause) run(fate string) {
 	}
 	payUntilAnswered(t, g, p.payment)
 	harness.WaitFor(t, p.charged, "the payment never runs")
-	if strings.Contains(p.route, "inbox") {
+	if strings.Contains(p.route, "inbox: true") {
 		g.AwaitLog("msg=delivery")
 	}
 }
