@@ -117,9 +117,11 @@ func (b *inboxRun) start(inbox, serviceUp bool, flags ...string) (*process, erro
 		}
 		store = "--store=" + db.url()
 	}
-	line := []string{b.program, "gateway", "--listen", "ADDRESS", store, "--upstream", upstream, "--webhook", "github", "--secret-file", "secret"}
+	line := []string{b.program, "gateway", "--listen", "ADDRESS", store, "--service", "shop", "--upstream", upstream, "--webhook", "github", "--secret-file", "secret"}
 	if inbox {
 		line = append(line, "--inbox")
+	} else {
+		line = append(line, "--inbox=false")
 	}
 	p, err := startProxyIn(dir, slices.Concat(line, b.flags, flags)...)
 	if db != nil {

@@ -31,7 +31,7 @@ func TestGatewayReloadsItsFiles(t *testing.T) {
 	t.Parallel()
 	service, admin, secret := harness.NewCountingService(t), "127.0.0.1:"+testserver.FreePort(t), filepath.Join(t.TempDir(), "secret")
 	harness.WriteText(t, secret, "an old secret")
-	route := fmt.Sprintf("upstream: %q, webhook: github, secret-file: %q", service.URL, secret)
+	route := fmt.Sprintf("upstream: %q, webhook: github, inbox: false, secret-file: %q", service.URL, secret)
 	file := harness.WriteRoutes(t, route)
 	g, metrics := harness.StartGateway(t, "--config", file, "--admin", admin), "http://"+admin+"/metrics"
 	harness.WantPost(t, g.URL(), "a", http.StatusUnauthorized)
@@ -57,7 +57,7 @@ func TestGatewayStartsBeforeItsStore(t *testing.T) {
 		return []string{"--upstream", service.URL, "--scope", "shared", "--store", "redis://:" + password + "@127.0.0.1:" + port}
 	}
 	g, wrong := harness.StartGateway(t, append(args("right"), "--admin", admin)...), harness.StartGateway(t, args("wrong")...)
-	inbox := harness.StartGateway(t, "--upstream", service.URL, "--webhook", "github", "--secret-env", "SECRET", "--inbox", "--store", "redis://:right@127.0.0.1:"+port)
+	inbox := harness.StartGateway(t, "--upstream", service.URL, "--webhook", "github", "--secret-env", "SECRET", "--inbox", "--service", "hooks", "--store", "redis://:right@127.0.0.1:"+port)
 	harness.WaitForPage(t, "http://"+admin+"/healthz", "alive")
 	harness.WaitForPage(t, "http://"+admin+"/readyz", "the store does not answer")
 	harness.WaitForPage(t, "http://"+admin+"/readyz?exclude=store", "has not answered since the start")
@@ -71,7 +71,7 @@ func TestGatewayStartsBeforeItsStore(t *testing.T) {
 	if code := inbox.Wait(); code != 1 || !strings.Contains(inbox.Log.String(), "would evict events") {
 		t.Errorf("with a store that is unfit for the inbox, the exit code is %d", code)
 	}
-	refused := exec.Command(harness.HapaxProgram(t), append([]string{"gateway", "--listen", "127.0.0.1:0"}, args("wrong")...)...)
+	refused := exec.Command(harness.HapaxProgram(t), append([]string{"gateway", "--listen", "127.0.0.1:0"}, harness.WithService(args("wrong")...)...)...)
 	if out, err := refused.CombinedOutput(); err == nil || !strings.Contains(string(out), "WRONGPASS") {
 		t.Errorf("with a wrong password for a store that runs: %v\n%s", err, out)
 	}

@@ -169,7 +169,7 @@ func newGateway(t *testing.T, options *redis.Options, upstream, file string) *ru
 	path := filepath.Join(t.TempDir(), "gateway.yaml")
 	require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(file, "UPSTREAM", `"`+upstream+`"`)), 0o600))
 	config, err := settings.Read(settings.Input{
-		File: path, Flags: map[string][]string{"listen": {"127.0.0.1:0"}}, Getenv: func(string) string { return secret },
+		File: path, Flags: map[string][]string{"listen": {"127.0.0.1:0"}, "service": {"shop"}}, Getenv: func(string) string { return secret },
 	})
 	require.NoError(t, err)
 	options.ContextTimeoutEnabled, options.DialerRetries, options.MaxRetries = true, 1, -1
@@ -200,6 +200,8 @@ func (g *running) run(dial func(context.Context, string, string) (net.Conn, erro
 		}
 	})
 	g.t.Cleanup(g.stop)
+	until(g.t, func() bool { return len(ended) > 0 || strings.Contains(g.out.String(), "url=") })
+	require.Zero(g.t, len(ended), "the gateway does not start")
 	g.url = g.logged(`url=(\S+)`)
 }
 
@@ -317,7 +319,10 @@ func (a answer) is(t *testing.T, status int, part string) answer {
 	return a
 }
 
-const github = "webhook: github, secret-env: SECRET"
+const (
+	githubInbox = "webhook: github, secret-env: SECRET"
+	github      = githubInbox + ", inbox: false"
+)
 
 func signed(id, body string) []string {
 	mac := hmac.New(sha256.New, []byte(secret))

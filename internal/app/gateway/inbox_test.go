@@ -24,7 +24,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-const withInbox = github + ", inbox: true, retry-delay: 10ms"
+const withInbox = githubInbox + ", retry-delay: 10ms"
 
 // hook sends an event whose id is its body.
 func (g *running) hook(body string, headers ...string) answer {
@@ -127,7 +127,11 @@ func TestEachSendersEventIsSignedAgain(t *testing.T) {
 			_, err := strict.Load().Verify(r, body, time.Now())
 			verified <- err
 		})
-		g := startOn(t, store, s.URL, oneRoute("inbox: true, tolerance: 2h, prefix: "+name+", webhook: "+name+", secret-file: "+file))
+		route := "inbox: true, tolerance: 2h, service: " + name + ", prefix: " + name + ", webhook: " + name + ", secret-file: " + file
+		if name == "adyen" {
+			route += ", id-version: 2"
+		}
+		g := startOn(t, store, s.URL, oneRoute(route))
 		v := *g.config.Routes[0].Webhook
 		v.Tolerance = 10 * time.Minute
 		strict.Store(&v)
@@ -231,7 +235,9 @@ func TestAGatewayDoesNotStartOnAStoreThatEvictsEvents(t *testing.T) {
 	store := newStore(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
 	g := newGateway(t, &redis.Options{Addr: store.Addr, ReadTimeout: patience}, "http://127.0.0.1:1", oneRoute(withInbox))
 	g.firstRoute().service.Timeout = patience
-	require.ErrorIs(t, g.Run(t.Context(), Host{}), inbox.ErrUnfit)
+	err := g.Run(t.Context(), Host{})
+	require.ErrorIs(t, err, inbox.ErrUnfit)
+	require.ErrorContains(t, err, "set inbox: false")
 }
 
 func TestARouteChangesBetweenBothWays(t *testing.T) {
@@ -247,7 +253,7 @@ func TestARouteChangesBetweenBothWays(t *testing.T) {
 	g.accepts("waits", "repeated")
 	g.stop()
 
-	gone := startOn(t, store, s.URL, "admin: 127.0.0.1:0\n"+oneRoute("scope: shared"))
+	gone := startConfirming(t, store, s.URL, "admin: 127.0.0.1:0\n"+oneRoute("scope: shared"))
 	gone.logged(`undelivered events of a route that this gateway lacks.* route=/ waiting=2`)
 	require.Contains(t, gone.scrape(), `hapax_gateway_inbox_events{route="/",state="waiting"} 2`)
 	gone.stop()
@@ -325,4 +331,18 @@ func TestTheAlertsSeeRefusalsAndSettingsThatMatchNothing(t *testing.T) {
 func TestALongEventGetsMoreTimeInTheStore(t *testing.T) {
 	require.Equal(t, 5*time.Second, storeTimeFor(1<<20, 5*time.Second))
 	require.Equal(t, 28*time.Second, storeTimeFor(47<<20, 5*time.Second))
+}
+
+func TestGitHubsEventOutlastsAnOutageOfTheService(t *testing.T) {
+	t.Parallel()
+	s, status := answering(t, http.StatusBadGateway)
+	g := start(t, s, oneRoute(githubInbox))
+	g.accepts("a")
+	until(t, func() bool { entry, _ := g.entry(); return entry.Count > 0 })
+	status.Store(http.StatusOK)
+	g.settled(0, 1, 0)
+	runs := s.runs.Load()
+	g.accepts("a")
+	g.settled(0, 1, 0)
+	require.Equal(t, runs, s.runs.Load())
 }

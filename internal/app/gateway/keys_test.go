@@ -131,7 +131,7 @@ func TestWithoutAWholeAnswerTheOutcomeIsUnknown(t *testing.T) {
 		}
 		panic(http.ErrAbortHandler)
 	})
-	g := start(t, s, `routes: [{upstream: UPSTREAM, scope: shared}, {upstream: UPSTREAM, scope: shared, path: /lease, mode: lease}]`)
+	g := start(t, s, `routes: [{upstream: UPSTREAM, scope: shared, methods: [POST]}, {upstream: UPSTREAM, scope: shared, path: /lease, mode: lease}]`)
 	g.do("POST /", "", "Idempotency-Key: warm").is(t, 200, "") // http.Transport would repeat only on a used connection
 	for _, key := range []string{"none", "half"} {
 		g.do("POST /", "", "Idempotency-Key: "+key).is(t, 502, "no-answer")
@@ -205,7 +205,7 @@ func TestServicesThatShareAStore(t *testing.T) {
 	store, s := newStore(t), newService(t, nil)
 	startOn(t, store, s.URL, oneRoute(shared)).pay("k").is(t, 201, "run 1")
 	startOn(t, store, s.URL, oneRoute(shared)).pay("k").is(t, 201, "run 1")
-	startOn(t, store, s.URL, oneRoute(shared+", prefix: other")).pay("k").is(t, 201, "run 2")
+	startOn(t, store, s.URL, oneRoute(shared+", service: other, prefix: other")).pay("k").is(t, 201, "run 2")
 }
 
 func TestRoutesForTwoAddressesDoNotShareResponses(t *testing.T) {

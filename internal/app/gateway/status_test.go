@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/httpidem"
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -75,7 +74,7 @@ func TestTheStatusOfEachEnding(t *testing.T) {
 			}
 			w.Header().Set(outcomeHeader, ending)
 		})
-		g := startOn(t, store, s.URL, oneRoute(withStatus+", lease: 1h, store-body: false, mode: "+mode+", prefix: '"+mode+":'"))
+		g := startOn(t, store, s.URL, oneRoute(withStatus+", lease: 1h, store-body: false, mode: "+mode+", service: "+mode+", prefix: '"+mode+":'"))
 		for ending, want := range states {
 			payment := g.inBackground(func() answer { return g.pay(ending, asAnn) })
 			<-arrived
@@ -140,11 +139,11 @@ type otherStore struct {
 	on atomic.Bool
 }
 
-func (r *otherStore) Fault(c *settings.Gateway, placed, webhook bool) error {
+func (r *otherStore) Fault(placed bool) error {
 	if r.on.Load() {
 		return errors.New("another store")
 	}
-	return r.Registry.Fault(c, placed, webhook)
+	return r.Registry.Fault(placed)
 }
 
 func TestAFailingStoreIsNoMissingRecord(t *testing.T) {
