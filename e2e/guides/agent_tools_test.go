@@ -31,7 +31,7 @@ func TestAgentToolsRunWithWhatThePageInstalls(t *testing.T) {
 	harness.Write(t, program, harness.Read(t, "../"+helpers+"/server.mjs"))
 	inNode := append(harness.WithNodeLibrary(t, program), harness.GuideBlock(t, "../"+page, "js", 0))
 	for invoice, server := range [][]string{inPython, inNode} {
-		reference := fmt.Sprint("pay-", invoice)
+		reference := fmt.Sprint("pay:", invoice)
 		wantEnd(t, pay(server, invoice), true, "receipt of "+reference)
 		wantEnd(t, pay(server, invoice), true, "receipt of "+reference)
 		harness.WantEqual(t, 1, bank.payments(reference))
@@ -42,7 +42,7 @@ func TestAgentToolsRunWithWhatThePageInstalls(t *testing.T) {
 	bank.stall(t, afterTheEffect, func() { impatient = pay(inPython, 9) })
 	impatient.Signal(syscall.SIGUSR1)
 	wantEnd(t, impatient, true, "")
-	endLease(t, s, "hapax:pay-9")
+	endLease(t, s, "hapax:pay:9")
 	wantEnd(t, pay(inPython, 9), true, "Do not pay again")
-	harness.WantEqual(t, 1, bank.payments("pay-9"))
+	harness.WantEqual(t, 1, bank.payments("pay:9"))
 }

@@ -128,7 +128,7 @@ def an_object_without_data(n):
         def __init__(self):
             self.log, self.hapax = logging.getLogger("shop"), client
 
-        @once()
+        @once(shared_keys=True)
         def pay(self):
             return attempt
 
@@ -153,7 +153,7 @@ def a_frozen_dataclass(n):
     @dataclasses.dataclass(frozen=True)
     class Account:
         id: int
-        pay = once()(Payments.pay)
+        pay = once(shared_keys=True)(Payments.pay)
 
     return keep(Account(1)).pay(7)
 
@@ -162,7 +162,7 @@ def a_frozen_dataclass(n):
 def a_frozen_model(n):
     class Account(pydantic.BaseModel, frozen=True):
         id: int
-        pay = once()(Payments.pay)
+        pay = once(shared_keys=True)(Payments.pay)
 
     return keep(Account(id=1)).pay(7)
 
@@ -258,8 +258,6 @@ def deliver(id, *args, kwargs=None, **options):
 PROGRAMS |= {
     "a key from a method": lambda n: method(n, key=lambda self, order: self.key_for(order)),
     "a key with the text of self": lambda n: method(n, key=lambda self, order: f"{self}:{order}"),
-    "attributes that may all differ": lambda n: method(n, may_differ=["user", "context"]),
-    "a variable that may differ": lambda n: once(name="pay", may_differ=["n"])(lambda: n)(),
     "a captured token": lambda n: once(name="pay", shared_keys=True)(lambda: n)(),
     "a partial": lambda n: once(name="pay", shared_keys=True)(functools.partial(lambda a, order: a, n))(7),
     "shared keys in strict mode": lambda n: method(n, shared_keys=True, mode="strict"),

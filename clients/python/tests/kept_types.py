@@ -38,7 +38,7 @@ def view(request: object, order: int) -> str:
 
 
 class Shop:
-    @client.idempotent(key=lambda self, order: order, name="shop.refund")
+    @client.idempotent(key=lambda self, order: order, name="shop.refund", shared_keys=True)
     def refund(self, order: OrderId) -> Decimal:
         return Decimal(1)
 

@@ -39,7 +39,7 @@ def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
         assert "another amount" in await pay(7, 6)
         assert (await pay(8, 5))["id"] == "transfer-2"  # a new key is a new request
         await pay(9, 5)
-        assert "pay-9 may have been made. Do not pay again" in await pay(9, 5)
+        assert "pay:9 may have been made. Do not pay again" in await pay(9, 5)
         async with Client(guide.server) as session:
             impatient = asyncio.create_task(session.call_tool("pay_invoice", {"invoice": 10, "amount": 5}))
             await bank_has_it.wait()
@@ -52,4 +52,4 @@ def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
         assert await pay(10, 5) == {"id": "transfer-4", "amount": "5"}
 
     loop.run_until_complete(agent())
-    assert transfers == ["pay-7", "pay-8", "pay-9", "pay-10"]
+    assert transfers == ["pay:7", "pay:8", "pay:9", "pay:10"]

@@ -158,6 +158,12 @@ def test_the_tasks_after_a_copy_run_once(flows, db, key, ends, kind):
     assert sorted(runs(db, key)) == ["a", "b", "c"]
 
 
+def test_the_error_callback_of_a_copy_runs_once(flows, db, key, ends):
+    twice(flows.part.si(key, "fails").on_error(flows.part.si(key, "refund")))
+    assert ends(4) == ["OutcomeUnknown", "SUCCESS", "SUCCESS", "ValueError"]
+    assert runs(db, key) == ["fails", "refund"]
+
+
 @pytest.mark.parametrize("part", ["succeeds", pytest.param("fails", marks=since("celery", "5.7", "a chord's claim"))])
 def test_a_chord_goes_on_if_the_process_that_ends_it_dies(flows, db, key, part):
     from celery import chord
@@ -308,15 +314,16 @@ def test_wrong_options_of_a_task(db):
 
 
 def test_options_that_celery_would_ignore(db):
-    with pytest.warns(RuntimeWarning, match="ignores retention=: did you mean hapax_retention="):
-        assert pay_task(db, lambda: 1, key=None, retention=30 * 86400)() == 1
+    with pytest.raises(TypeError, match="would ignore retention=: did you mean hapax_retention="):
+        pay_task(db, lambda: 1, key=None, retention=30 * 86400)
     from celery import Celery
 
     def pay():
         return 1
 
-    with pytest.warns(RuntimeWarning, match="not protected: add base="):
-        assert Celery(set_as_current=False).task(hapax=patient(db), shared=False)(pay)() == 1
+    with pytest.raises((TypeError, RuntimeError)) as refusal:  # before 3.12, Python wraps an error of __set_name__
+        Celery(set_as_current=False).task(hapax=patient(db), shared=False, lazy=False)(pay)
+    assert "not protected: add base=" in str(refusal.value.__cause__ or refusal.value)
 
 
 class Money:

@@ -254,6 +254,8 @@ def test_run_inside_a_transaction_warns(runs, store):
     with warnings.catch_warnings():
         warnings.simplefilter("error", hapax.TransactionWarning)
         pay("outside")
+        with db.transaction.atomic():
+            assert store.client().idempotent(key=str, allow_transaction=True)(pay.__wrapped__)("inside") == "inside"
         Test.setUpClass() or Test().debug() or Test.tearDownClass()
         with pytest.raises(hapax.TransactionWarning), db.transaction.atomic():
             pay("refused")

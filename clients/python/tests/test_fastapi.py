@@ -148,3 +148,47 @@ def test_mistakes_fail_at_once(store):
     ):
         with pytest.raises(TypeError, match=word):
             hapax.fastapi.idempotent_route(client, **{"caller": hapax.SHARED, **options})
+
+
+@pytest.mark.parametrize("is_included", [False, True])
+def test_a_put_without_a_key_does_not_run_the_caller(store, is_included):
+    from fastapi import APIRouter, Depends, FastAPI, Header
+    from fastapi.testclient import TestClient
+
+    seen, app, outer = [], FastAPI(), APIRouter()
+
+    def account(token: Annotated[str, Header()]):
+        seen.append("caller")
+        return token
+
+    router = APIRouter() if is_included else app.router
+    router.route_class = hapax.fastapi.idempotent_route(store.async_client(), caller=account, max_body=3)
+    own = [Depends(lambda: seen.append("dependency"))]
+    router.add_api_route("/cart", lambda: seen.append("run"), methods=["PUT"], dependencies=[] if is_included else own)
+    router.add_api_route("/both", lambda: seen.append("run"), methods=["PUT", "POST"])
+    if is_included:
+        outer.include_router(router, dependencies=own)
+        app.include_router(outer)
+
+    def put(path="/cart", content=b"", **headers):
+        seen.clear()
+        return http.put(path, headers=headers, content=content).status_code, sorted(seen)
+
+    keyed = {"Idempotency-Key": "k", "token": "ann"}
+    with TestClient(app) as http:
+        assert put() == put(content=b"too large", **keyed) == (200, ["dependency", "run"])
+        assert put(**keyed) == (200, ["caller", "dependency", "run"])
+        assert put(**keyed) == (200, ["caller", "dependency"])
+        assert put("/both")[0] == 422  # `caller` may be the only authentication of a route that has POST
+
+
+@pytest.mark.parametrize("method", ["POST", "DELETE"])
+def test_a_router_without_protection_is_refused(store, method):
+    from fastapi import APIRouter
+
+    protected, inner = hapax.fastapi.idempotent_route(store.async_client(), caller=hapax.SHARED), APIRouter()
+    inner.add_api_route("/prices", lambda: 1)
+    APIRouter(route_class=protected).include_router(inner)
+    inner.add_api_route("/pay", lambda: 1, methods=[method])
+    with pytest.raises(TypeError, match=f"{method} /pay .* the same route_class"):
+        APIRouter(route_class=protected).include_router(inner)

@@ -277,6 +277,7 @@ def test_the_background_reconciler_waits_for_the_owner(proxy, db, key, words, st
         patient(redis.Redis("127.0.0.1", proxy.port))._commands,
         **{"mode": "hold", "lease": 3, "retention": HOUR, "unknown_retention": None, "wait": 0, "reconcile_after": 60},
         **{"label": None, "nothing_done_on": (), "returns": None, "verbatim_key": True},
+        **{"across_tenants": False, "allow_transaction": False},
         reconcile=lambda attempt: asked.append(attempt) or hapax.Happened(7),
     )
     block(run.reconcile(key, patient(db).dedup_info("hapax:" + key)["fence"]))

@@ -15,7 +15,6 @@ import pytest
 import redis
 import redis.asyncio
 from kit import HOUR, MODES, TIMEOUT, VECTORS, eventually, patient
-from released import import_release
 
 import hapax
 from hapax import _digest, _request, _stored, asgi
@@ -257,7 +256,11 @@ def test_callers(site):
 
 
 def test_requests_that_need_no_key(site):
-    for s, method in (site(), "PUT"), (site(optional=True), "POST"), (site(skip=lambda request: True), "POST"):
+    for s, method in (
+        (site(methods=["POST"]), "PUT"),
+        (site(optional=True), "POST"),
+        (site(skip=lambda request: True), "POST"),
+    ):
         assert [s.post([], method=method).body for _ in range(2)] == [b"a", b"a"]
         assert s.runs == 2
 
@@ -417,6 +420,9 @@ def test_the_handler_outlives_a_cancelled_request(server, loop, key):
         {"max_response": 5 << 20},
         {"methods": "POST"},
         {"methods": []},
+        {"compare_except": "X-Org"},
+        {"compare_except": ["body:org"]},
+        {"compare_except": ["X-Request-Id"]},
         {"methods": [b"POST"]},
         {"methods": ["POST, PATCH"]},
         {"header": "Idempotency-Key:"},
@@ -558,6 +564,16 @@ def test_a_request_that_is_passed_again_is_protected(site):
     assert (s.post().replayed, s.runs) == (True, 1)
 
 
+@pytest.mark.parametrize("length", [("Content-Length", "100000"), ("Transfer-Encoding", "chunked")])
+def test_a_large_put_reaches_the_handler_whole(site, length):
+    s, body = site(max_body=3), b"0123456789" * 10_000
+    assert ([s.post(body=body, method="PUT", headers=[length]).body for _ in range(2)], s.runs) == ([body] * 2, 2)
+
+
+def test_a_put_with_a_malformed_key_is_refused(site):
+    assert site().post("a b", method="PUT").problem == "malformed-key"
+
+
 def test_vectors_of_profiles(site, db):
     for v, profile in itertools.product(VECTORS["textKeys"], ["stripe", "acp"]):
         s = site(profile=profile)
@@ -621,17 +637,11 @@ def test_a_record_at_the_older_id(site, db, key, mode, profile):
     assert (new.post("b").status, new.runs, len(db.keys(key + "*"))) == (201, 1, 2)
 
 
-@pytest.fixture(scope="module")
-def marking_release(tmp_path_factory):
-    """The last release that writes upgrade marks."""
-    return import_release("v0.14", tmp_path_factory.mktemp("release"))
-
-
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("profile", ["stripe", "acp"])
-def test_beside_a_release_that_writes_upgrade_marks(site, marking_release, key, mode, profile):
+def test_beside_a_release_that_writes_upgrade_marks(site, last_release, key, mode, profile):
     settings = {"profile": profile, "mode": mode, "prefix": key, "caller": lambda request: "ann"}
-    old, new = site(package=marking_release, **settings), site(**settings)
+    old, new = site(package=last_release, **settings), site(**settings)
     for name, first, second in ("a", old, new), ("b", new, old):
         assert first.post(name, name.encode()).status == 201
         for got in second.post(name, name.encode()), first.post(name, name.encode()):
@@ -642,7 +652,7 @@ def test_beside_a_release_that_writes_upgrade_marks(site, marking_release, key, 
 @pytest.mark.parametrize(
     ("mode", "released"), [("hold", False), ("hold", True), ("lease", False), ("lease", True), ("strict", False)]
 )
-def test_an_unfinished_upgrade_mark_is_no_record(site, marking_release, db, key, mode, released):
+def test_an_unfinished_upgrade_mark_is_no_record(site, last_release, db, key, mode, released):
     client, name, label = patient(db), f"{key}{{{_request.operation_id('ann', b'k', None)}}}", "upgrade mark: x"
     if mode == "strict":
         client.idem_begin(name, "another body", "v1 " + label, HOUR)
@@ -651,7 +661,7 @@ def test_an_unfinished_upgrade_mark_is_no_record(site, marking_release, db, key,
         if released:
             client.dedup_abandon(name, claim.token)
     settings = {"profile": "acp", "mode": mode, "prefix": key, "caller": lambda request: "ann"}
-    old, new = site(package=marking_release, **settings), site(**settings)
+    old, new = site(package=last_release, **settings), site(**settings)
     assert new.post().status == 201 and old.post().replayed and new.post().replayed
 
 

@@ -35,7 +35,7 @@ def test_install(tmp_path, server, key):
     blocks = re.findall(r"```python\n(.*?)```", (PACKAGE / "README.md").read_text(), re.S)
     blocks = [block for block in blocks if "flask_jwt_extended" not in block]  # test_flask_jwt.py runs that one
     example = (
-        "\n".join(blocks).replace("redis.Redis()", f"redis.Redis.from_url({server.url!r})").replace("order-7", key)
+        "\n".join(blocks).replace("redis.Redis()", f"redis.Redis.from_url({server.url!r})").replace("order:7", key)
     )
     (tmp_path / "test_readme.py").write_text(f"""
 import celery, pytest, types

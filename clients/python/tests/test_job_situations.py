@@ -32,13 +32,13 @@ def runs():
 def make(db, runs, key):
     """Return a function that delivers a message to a new task, and gives its value, its error or its state."""
 
-    def make(work=lambda: None, base=IdempotentTask, task_cls=None, **options):
+    def make(work=lambda: None, base=IdempotentTask, task_cls=None, client=None, **options):
         def pay(order, cents=5):
             runs.append(order)
             return work() or len(runs)
 
         app = Celery(set_as_current=False, task_cls=task_cls)
-        task = app.task(name=key, base=base, hapax=patient(db), shared=False, lazy=False, **options)(pay)
+        task = app.task(name=key, base=base, hapax=client or patient(db), shared=False, lazy=False, **options)(pay)
 
         def deliver(*args, id="1", **kwargs):
             result = task.apply(args, kwargs, task_id=id)
@@ -103,7 +103,7 @@ def test_a_worker_of_a_release_can_share_a_record(make, db, key):
 def test_row_own_key(make, db, key, name, function):
     pay = make(**{name: function})
     assert [pay("o", id="1"), pay("o", id="2"), pay("o", 6, id="3"), pay("p", id="4")] == [1, 1, hapax.KeyReused, 2]
-    assert pay("None", id="5") is ValueError
+    assert pay("None", id="5") is pay("order:None", id="5") is ValueError
     assert make(**{name: function}, hapax_verbatim_key=True)("None", id="5") == 3
     store_as_released(db, f"hapax:celery:{key}:6", None, b'"old"')  # v0.4 ignored the option
     assert pay("q", id="6") == "old"
@@ -121,8 +121,26 @@ def test_further_options(make):
     pay = make(key=lambda order, cents: order, fingerprint=lambda order, cents: order)
     assert pay("o", 5, id="1") == pay("o", 6, id="2") == 1
     for options in {"key": "order"}, {"wait": 5}, {"key": str, "idempotency_key": lambda self: "k"}:
-        with pytest.warns(RuntimeWarning, match=f"the task pay ignores {next(iter(options))}="):
+        with pytest.raises(TypeError, match=f"the task pay would ignore {next(iter(options))}="):
             make(**options)
+
+
+def test_the_options_that_a_refusal_names_find_the_records(make, db, key, last_release):
+    old = last_release.Client(db, timeout=60)
+    for id, options in ("1", {"retention": 60}), ("2", {"key": lambda order, cents=5: order}):
+        with pytest.warns(RuntimeWarning) if id == "1" else contextlib.nullcontext():
+            pay = make(base=last_release.celery.IdempotentTask, client=old, **options)
+        value = pay("order:None", id=id)
+        cured = {"hapax_retention": 60} if id == "1" else options | {"hapax_verbatim_key": True}
+        assert make(**cured)("order:None", id=id) == value == int(id)
+
+
+def test_a_task_that_is_a_coroutine_function_is_refused(db):
+    async def pay():
+        pass
+
+    with pytest.raises(TypeError, match=r"the task pay is a coroutine function.*AsyncClient"):
+        Celery(set_as_current=False).task(base=IdempotentTask, hapax=patient(db), shared=False, lazy=False)(pay)
 
 
 def in_context(base, calls):

@@ -249,7 +249,7 @@ def test_the_decorator(db, key):
 
 
 def test_decorated_functions_do_not_share_a_value(db, key):
-    once = patient(db).idempotent(key=lambda *_: key, fingerprint=lambda *_: 5)
+    once = patient(db).idempotent(key=lambda *_: key, fingerprint=lambda *_: 5, shared_keys=True)
 
     class Card:
         @once

@@ -2,11 +2,14 @@
 
 import asyncio
 import contextlib
+import io
 import json
 
 import adapters
+import celery
 import django.db
 import pytest
+import redis
 from adapters import Django, DjangoMiddleware, FastApiRoute, Flask, RestFramework, RestFrameworkMiddleware, Starlette
 from kit import MODES, ROOT, since
 from test_django import shop  # noqa: F401, because the fixture configures Django
@@ -41,7 +44,11 @@ def site(request, adapter, store, monkeypatch):
 
 def twice(method="POST", key="k", upload=None, **options):
     def run(site, log):
-        s = site(**options)
+        try:
+            s = site(**options)
+        except TypeError as error:
+            assert "/pay" in str(error) and "the same route_class" in str(error)
+            return "fails"
         answers = [s.send(method, key, upload=upload) for _ in range(2)]
         if (answers, s.runs) == ([NEW, REPLAY], 1):
             return "protects"
@@ -225,10 +232,41 @@ def test_a_situation(site, caplog, row):
     assert (SITUATIONS[row["name"]](site, log) or "protects") in row["allowed"]
 
 
-@pytest.mark.parametrize("adapter", [Django, RestFramework])
-def test_the_decorator_protects_put_and_delete(site):
+@pytest.mark.parametrize("adapter", ADAPTERS)
+def test_put_and_delete_are_protected(site):
     s = site()
     assert [s.send(method, method) for method in ("PUT", "DELETE") for _ in range(2)] == [NEW, REPLAY] * 2
+
+
+@pytest.mark.parametrize("adapter", [one for one in ADAPTERS if one not in (Django, RestFramework)])
+@pytest.mark.parametrize(
+    "options",
+    [{"methods": ["POST"]}, {"key": lambda request, body: "k"}, {"max_body": 100}, {}],
+    ids=lambda one: "".join(one),
+)
+def test_a_put_that_passes(site, caplog, options):
+    s = site(**options)
+    if not options:
+        s.user = lambda: None
+    assert [s.send("PUT", upload=b"x" * 200) for _ in range(2)] == [NEW, NEW]
+    assert not [record for record in caplog.records if record.name == "hapax"]
+
+
+@pytest.mark.parametrize("adapter", [Flask, Starlette, DjangoMiddleware])
+def test_a_put_does_not_pass_during_an_outage_of_its_caller(site):
+    s, _ = caller_fails(site, ConnectionRefusedError())
+    assert (s.send("PUT"), s.runs) == ("store-unavailable", 0)
+
+
+@pytest.mark.parametrize("adapter", [DjangoMiddleware])
+def test_django_gets_the_whole_of_a_large_put_without_a_length(site):
+    from django.core.handlers.asgi import ASGIRequest
+    from django.http import HttpResponse
+
+    scope = {"method": "PUT", "path": "/pay", "headers": [(b"idempotency-key", b"k")]}
+    with site(max_body=3).settings:
+        middleware = hapax.django.IdempotencyMiddleware(lambda request: HttpResponse(request.body))
+        assert middleware(ASGIRequest(scope, io.BytesIO(b"0123456789"))).content == b"0123456789"
 
 
 @pytest.mark.parametrize("adapter", ADAPTERS)
@@ -348,25 +386,55 @@ def test_the_response_of_a_reconciler_has_an_owner(site, store):
 
 
 @pytest.mark.parametrize("adapter", [Django])
-def test_a_function_with_one_key_in_two_tenants(site, store, caplog):
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("is_old", [False, True])
+def test_a_function_with_one_key_in_two_tenants(site, server, key, last_release, mode, is_old):
+    def invoice(package=hapax, **options):
+        client = package.Client(redis.Redis.from_url(server.url), timeout=60)
+        with contextlib.closing(client):
+            return client.idempotent(key=lambda: key, shared_keys=True, name="bill", mode=mode, **options)(tenant)()
+
+    def tenant():
+        return Django.current.host
+
     with with_tenants(site, [ByHost()]) as s:
-        s.send()
-        for s.host, warnings in ("default", 0), ("default", 0), ("other", 1):
-            store.client().run("invoice-1", lambda op: 1)
-            assert caplog.text.count("put the tenant into the key") == warnings
+        assert invoice(last_release if is_old else hapax) == invoice() == "default"
+        s.host = "other"
+        with pytest.raises(hapax.KeyReused, match=r"tenant into the key.*across_tenants=True"):
+            invoice()
+        assert invoice(across_tenants=True) == "default"
 
 
-@pytest.mark.parametrize("adapter", [Flask])
+@pytest.mark.parametrize("adapter", [Django])
 @pytest.mark.parametrize(
-    ("options", "warnings"), [({}, 1), ({"route": lambda _: ""}, 0), ({"caller": hapax.SHARED}, 0)]
+    ("options", "second"),
+    [({}, "default"), ({"key": str}, hapax.KeyReused), ({"key": str, "hapax_across_tenants": True}, "default")],
 )
-def test_one_caller_at_two_hosts(site, caplog, options, warnings):
-    for hosts in TABLE["hosts"]["silent"] + TABLE["hosts"]["warned"]:
-        s = site(**options)
-        caplog.clear()
-        for host in hosts:
-            s.request("POST", {"Idempotency-Key": "k", "Host": host}, 5, None)
-        assert caplog.text.count("has one caller at the hosts") == warnings * (hosts in TABLE["hosts"]["warned"])
+def test_a_task_in_two_tenants(site, store, options, second):
+    app = celery.Celery(set_as_current=False)
+
+    @app.task(base=hapax.celery.IdempotentTask, hapax=store.client(), shared=False, **options)
+    def invoice(order):
+        return Django.current.host
+
+    with with_tenants(site, [ByHost()]) as s:
+        for s.host, expected in ("default", "default"), ("other", second):
+            result = invoice.apply(["7"], task_id="1")
+            assert (type(result.result) if result.failed() else result.result) == expected
+
+
+@pytest.mark.parametrize("adapter", ADAPTERS)
+def test_a_retry_for_another_account(site):
+    s = site()
+    statuses = [s.request("POST", {"Idempotency-Key": "k", "X-Account-Id": id}, 5, None)[0] for id in "aba"]
+    assert (statuses, s.runs) == ([201, 422, 201], 1)
+
+
+@pytest.mark.parametrize("adapter", [Django, DjangoMiddleware, RestFramework])
+def test_a_caller_of_the_project_at_two_hosts(site):
+    s = site()
+    for s.host, answer in ("a", NEW), ("b", "key-reused"), ("a", REPLAY):
+        assert s.send() == answer
 
 
 @pytest.mark.parametrize("adapter", [Django])

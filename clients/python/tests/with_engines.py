@@ -9,7 +9,7 @@ from kit import ROOT
 from workflow_trial.trial import Trial
 
 FRAMEWORKS = ["temporal", "langgraph", "dbos", "mcp"]
-RECEIPT = "receipt of pay-7"
+RECEIPT = "receipt of pay:7"
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def test_a_kill_before_the_request_needs_an_operator(trial, framework):
     assert "began and did not end" in trial.end()
     assert trial.count() == {"payments": 0, "stuck": 1} and trial.noted("asked")
     if framework == "temporal":  # the operator's part is the same in all
-        trial.ops("resolve", "hapax:pay-7", "--did-not-happen", "--yes")
+        trial.ops("resolve", "hapax:pay:7", "--did-not-happen", "--yes")
         for run in 2, 3:
             trial.call()
             assert trial.end(run) == RECEIPT

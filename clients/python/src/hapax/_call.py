@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from ._digest import Canonical, canonical, digest, is_json, run_fingerprint
-from ._function import describe, full_name
+from ._function import describe, full_name, is_in_class
 from ._marks import NO_MARKS, Marks
 from ._objects import is_model
 from ._tagged import OtherEncoder
@@ -115,9 +115,7 @@ def own_fingerprint(function: str, content: str) -> str:
 def receiver_of(function: Any, bound: inspect.BoundArguments) -> str:
     """Return "self" or "cls" if the function is a method. An object that is JSON is an argument like the others."""
     name, receiver = next(iter(bound.arguments.items()), ("", None))
-    owner = getattr(function, "__qualname__", "").rpartition(".")[0]
-    is_method = name in ("self", "cls") and owner and not owner.endswith("<locals>")
-    return name if is_method and not is_json(receiver) else ""
+    return name if name in ("self", "cls") and is_in_class(function) and not is_json(receiver) else ""
 
 
 def constants_of(receiver: Any) -> str:

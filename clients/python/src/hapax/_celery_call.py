@@ -6,7 +6,6 @@ so that the key, the work and the reconciler all have the context.
 
 import dataclasses
 import functools
-import inspect
 from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any
@@ -46,7 +45,8 @@ def watched(call: Callable[..., Any]) -> Callable[..., Any]:
         finally:
             _entry.reset(outer)
         if not entry.arrived and entry.request.id:
-            _warn(self.name, "its __call__ has not called self.run or super().__call__ in its own thread")
+            why = "its __call__ has not called self.run or super().__call__ in its own thread"
+            warn_once(f"The task {self.name} is not protected: {why}")
         return value
 
     __call__._hapax_watched = True  # type: ignore[attr-defined]
@@ -56,10 +56,6 @@ def watched(call: Callable[..., Any]) -> Callable[..., Any]:
 def protected_run(task: Any, run: Any) -> Any:
     """Return what `task.run` is at this point."""
     if not (entry := _entry_of(task)):
-        return run
-    if inspect.iscoroutinefunction(getattr(task, "_orig_run", run)):
-        entry.arrived = True
-        _warn(task.name, "it is a coroutine function. Use hapax.AsyncClient inside it")
         return run
 
     @functools.wraps(run)
@@ -107,7 +103,3 @@ def _stand_in(kind: type) -> Any:
                 return object.__getattribute__(self, name)
 
     return StandIn
-
-
-def _warn(name: str, why: str) -> None:
-    warn_once(f"The task {name} is not protected: {why}")

@@ -27,7 +27,7 @@ def send_nesting(signature: Any, nesting: int) -> None:
 def fix_ids(signatures: Any, seed: str) -> None:
     """Give the tasks in these callbacks the same ids for every copy, so that they recognise their own copies.
 
-    Celery does so for the tasks of a chain or a chord, but sends a `link` with a new id each time.
+    Celery does so for the tasks of a chain or a chord, but sends a `link` or `link_error` with a new id each time.
     """
     for n, signature in enumerate([signatures] if isinstance(signatures, dict) else signatures or ()):
         options = signature.setdefault("options", {})

@@ -82,7 +82,8 @@ class Identity:
                     "The arguments of task %s are not compared with those of its copies: %r", self._task.name, error
                 )
         setattr(request, FIRST_ARGUMENTS, first)
-        marks = Marks.of((("arguments", one) for one in first.split()), "fingerprint= chooses the arguments that count")
+        texts = tuple(("arguments", one) for one in sorted(first.split()))
+        marks = Marks(texts, "fingerprint= chooses the arguments that count")
         return Fingerprint.of(None)._replace(marks=marks)
 
     def fingerprint(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Fingerprint:

@@ -13,6 +13,7 @@ from django.utils.datastructures import MultiValueDict
 
 from ._django_tenants import User
 from ._problems import Problem
+from ._rejoined import rejoined
 from ._request import Request
 from .wsgi import _describe
 
@@ -65,7 +66,10 @@ def _sent_body(request: Any, limit_bytes: int) -> bytes:
     if hasattr(request, "_body"):
         return bytes(request._body)
     if not hasattr(request, "_hapax_body"):
-        request._hapax_body = request.read(limit_bytes + 1)
+        if len(content := bytes(request.read(limit_bytes + 1))) > limit_bytes:  # a PUT or DELETE goes on to the view
+            request._stream, request._read_started = rejoined(content, request._stream), False
+            return content
+        request._hapax_body = content
         _rewind(request)
     return bytes(request._hapax_body)
 

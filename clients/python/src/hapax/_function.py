@@ -116,13 +116,10 @@ def closure_of(function: Any) -> dict[str, object]:
     return found
 
 
-def variables(function: Any) -> dict[str, object]:
-    """What a function has beside its arguments: the variables of a closure, or the object of a bound method."""
-    if type(function) is MethodType:
-        return {"self": function.__self__}
-    if not hasattr(function, "__qualname__"):  # a partial, or an object with __call__
-        return {"self": function}
-    return closure_of(inspect.unwrap(function))
+def is_in_class(function: Any) -> bool:
+    """Whether the function is defined in the body of a class."""
+    owner = getattr(function, "__qualname__", "").rpartition(".")[0]
+    return bool(owner) and not owner.endswith("<locals>")
 
 
 def is_constant(value: Any) -> bool:

@@ -61,6 +61,12 @@ class Options:
         return max(self.retention_ms, self.unknown_retention_ms) if self.mode == "hold" else self.retention_ms
 
 
+def check_flags(**flags: object) -> None:
+    for name, value in flags.items():
+        if not isinstance(value, bool):  # the text "false" would count as True
+            raise TypeError(f"{name} must be True or False, not {value!r}")
+
+
 def check_names(given: Iterable[str], known: Collection[str], owner: str) -> None:
     """Raise TypeError for an option that does not exist, and name the option that it resembles."""
     for name in given:

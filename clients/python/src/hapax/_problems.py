@@ -60,6 +60,10 @@ WHY_NOT_REPLAYED = {
 }
 BODY_NOT_STORED = "The operation ended with original_status. This service does not store its responses."
 OF_ANOTHER_USER = f"An operation with this key has ended, but its response may belong to another user. Check {_CHECK}"
+OF_ANOTHER_STAMP = (
+    "An operation with this key exists, and it was for another account, action or host. If this is a retry, a new key "
+    "would run it twice: send the original request again, or ask the operator, whose log names what differs."
+)
 _OWN_CODES = {
     ("stripe", "in-progress"): "idempotency_key_in_use",
     ("acp", "missing-key"): "idempotency_key_required",

@@ -16,11 +16,6 @@ from ._runner import Replay
 _CANCEL_AGAIN_S = 0.05
 
 
-def check_shield(shield: object) -> None:
-    if not isinstance(shield, bool):  # the text "false" would count as True
-        raise TypeError(f"shield must be True or False, not {shield!r}")
-
-
 class Shielded:
     """One call of `run`, with the claim, the function and the storing of its value in a task of their own.
 

@@ -17,7 +17,7 @@ from ._client import AsyncClient, Client
 from ._commands import Backend
 from ._connection import Connection, Unanswered, encode_word
 from ._memory import Records
-from ._operation import Operation, running
+from ._operation import Operation, as_current
 from ._options import DEFAULT_PREFIX, DEFAULT_TIMEOUT, Seconds, ms
 from ._stored import Reason
 from ._upgrade_mark import MARK
@@ -165,11 +165,9 @@ def operation(id: str = "test-operation", *, fence: int = 1, lost: bool = False)
     """
     fake = FakeOperation(id)
     fake.fence, fake._safe_until_ms = fence, -math.inf if lost else math.inf
-    outer = running.set(fake)
     try:
-        yield fake
+        with as_current(fake):
+            yield fake
     except Exception as error:
         fake._note(error)
         raise
-    finally:
-        running.reset(outer)

@@ -20,7 +20,7 @@ client = hapax.Client(redis.Redis.from_url(os.environ["HAPAX_URL"]))
 @activity.defn(no_thread_cancel_exception=os.environ["IS_SHIELDED"] == "True")
 def charge(order: str, cents: int) -> str:
     try:
-        return client.run(f"pay-{order}", lambda op: bank.charge_in_thread(op.id, activity.is_cancelled)).value
+        return client.run(f"pay:{order}", lambda op: bank.charge_in_thread(op.id, activity.is_cancelled)).value
     except hapax.HapaxError as error:
         raise ApplicationError(str(error), non_retryable=not error.retryable) from error
 

@@ -67,6 +67,7 @@ class Trial(contextlib.ExitStack):
         files = dict(re.findall(r"```python\n# (\w+\.py)\n(.*?)```", page, re.S))
         for old, new in [
             ("import bank ", "from workflow_trial import bank "),
+            ("from orders ", "from workflow_trial.orders "),
             ("Redis()", f"Redis.from_url({self._server.url!r})"),
             ("localhost:7233", f"127.0.0.1:{self._port}"),
             ("timeout=20", "timeout=3600"),  # so that the framework's timeout comes first

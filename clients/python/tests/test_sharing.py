@@ -1,0 +1,154 @@
+"""The decorator refuses a function whose key does not name its object. correct_programs.py has the lookalikes."""
+
+import dataclasses
+import functools
+import operator
+import warnings
+
+import pytest
+import redis.asyncio
+from kit import MODES
+
+import hapax
+
+
+class Wallet:
+    def __init__(self, owner=None):
+        self.owner = owner
+
+    def pay(self, order):
+        return f"{self.owner} has paid"
+
+    def close(self):
+        return self.owner
+
+    def key_for(self, order):
+        return f"{self.owner}:{order}"
+
+    def key_without_owner(self, order):
+        return order
+
+    __call__ = pay
+
+
+class Empty:
+    pass
+
+
+@dataclasses.dataclass(frozen=True)
+class Frozen:
+    part: object
+
+
+class Keys:
+    def by_owner(self, wallet, order):
+        return wallet.owner
+
+    def __call__(self, wallet, order):
+        return str(self)
+
+
+def closure(wallet):
+    return lambda order: wallet
+
+
+def by_order(order):
+    return order
+
+
+def passed_on(function):
+    return functools.wraps(function)(lambda *args: function(*args))
+
+
+def deletes_self(self, order):
+    del self
+    return order
+
+
+ANN = Wallet("ann")
+REFUSED = {
+    "a method": (Wallet.pay, lambda self, order: order, {}),
+    "a method below a decorator": (passed_on(Wallet.pay), lambda _, order: order, {}),
+    "a fingerprint without self": (Wallet.pay, deletes_self, {"fingerprint": lambda self, order: order}),
+    "a key that takes anything": (Wallet.pay, lambda *args: args[1], {}),
+    "a key in C": (Wallet.pay, "order:{1}".format, {}),
+    "a key that uses its own self": (Wallet.pay, Keys(), {}),
+    "a bound method": (ANN.pay, by_order, {}),
+    "a bound method below a decorator": (passed_on(ANN.pay), by_order, {}),
+    "a key of the same object that ignores it": (ANN.pay, ANN.key_without_owner, {}),
+    "a key of another object": (ANN.pay, Wallet("bob").key_for, {}),
+    "an object that can be called": (ANN, by_order, {"name": "pay"}),
+    "a partial": (functools.partial(Wallet.pay, ANN), by_order, {"name": "pay"}),
+    "a closure": (closure(ANN), by_order, {}),
+    "an object that holds nothing yet": (closure(Empty()), by_order, {}),
+    "an empty dict": (closure({}), by_order, {}),
+    "an object in a tuple": (closure((1, ANN)), by_order, {}),
+    "an object in a frozen one": (closure(Frozen(ANN)), by_order, {}),
+    "an object in a helper": (closure(closure(ANN)), by_order, {}),
+    "a constant that the name hides": (closure("ann"), by_order, {"name": "pay"}),
+}
+ACCEPTED = {
+    "self in the key": (Wallet.pay, Wallet.key_for, {}),
+    "self and the order side by side": (Wallet.pay, lambda w, o: str((w, o)), {}),
+    "self in an inner function": (Wallet.pay, lambda w, o: "".join(w.owner for _ in o), {}),
+    "self in the fingerprint": (Wallet.pay, deletes_self, {"fingerprint": Wallet.key_for}),
+    "a key below a decorator": (Wallet.pay, passed_on(Wallet.key_for), {}),
+    "a key of another class": (Wallet.pay, Keys().by_owner, {}),
+    "a partial as the key": (Wallet.pay, functools.partial(lambda prefix, w, o: prefix + w.owner, "a"), {}),
+    "a key in C that gets only self": (Wallet.close, operator.attrgetter("owner"), {}),
+    "a key that captures the object": (closure(ANN), closure(ANN), {}),
+    "a key whose helper captures it": (ANN.pay, closure(ANN.key_for), {}),
+    "the object of a partial": (functools.partial(Wallet.pay, ANN), ANN.key_for, {"name": "pay"}),
+    "constants that the fingerprint has": (closure(Frozen(("ann", 1))), by_order, {}),
+    "a function with an argument named self": (lambda self, order: 1, deletes_self, {}),
+}
+
+
+@pytest.mark.parametrize("case", REFUSED)
+def test_a_refusal_at_the_decoration(store, case):
+    function, key, options = REFUSED[case]
+    for client in store.client(), hapax.AsyncClient(redis.asyncio.Redis()):
+        with pytest.raises(TypeError, match=r"service, pass shared_keys=True.*wallet.*fingerprint=.*into the key"):
+            client.idempotent(key, **options)(function)
+        client.idempotent(key, shared_keys=True, **options)(function)
+
+
+@pytest.mark.parametrize("case", ACCEPTED)
+def test_a_key_that_names_its_object(store, case):
+    function, key, options = ACCEPTED[case]
+    assert store.client().idempotent(key, **options)(function).__wrapped__ is function
+
+
+def test_the_refusal_names_each_object_that_is_ignored(store):
+    user, bank = Wallet(), Wallet()
+    with pytest.raises(TypeError, match="names bank, later, so"):
+        store.client().idempotent(key=lambda: [user, named_later])(lambda: [user, bank, later, named_later])
+    later = named_later = Wallet()
+
+
+def wallet_class(package, db, prefix, **options):
+    once = package.Client(db, prefix=prefix, timeout=60).idempotent(**{"key": lambda self, order: order, **options})
+    return type("Purse", (Wallet,), {"pay": once(Wallet.pay)})
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_each_cure_beside_the_last_release(db, key, last_release, mode):
+    cured = functools.partial(wallet_class, hapax, db, key, mode=mode)
+    old, service = wallet_class(last_release, db, key, mode=mode), cured(shared_keys=True)
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", last_release.SharedKeysWarning)
+        assert old("ann").pay("7") == service("retry").pay("7") == "ann has paid"
+        assert service("ann").pay("8") == old("retry").pay("8") == "ann has paid"
+
+    by_fingerprint = cured(fingerprint=Wallet.key_for)
+    assert by_fingerprint("ann").pay("9") == "ann has paid"
+    for owner, order in ("ann", "7"), ("bob", "9"):
+        with pytest.raises(hapax.KeyReused):
+            by_fingerprint(owner).pay(order)
+    assert cured(key=Wallet.key_for)("bob").pay("7") == "bob has paid"
+
+
+def test_a_closure_with_shared_keys_finds_the_record_of_the_last_release(db, key, last_release):
+    with pytest.warns(last_release.SharedKeysWarning):
+        last_release.Client(db, timeout=60).idempotent(by_order)(closure(["first"]))(key)
+    assert hapax.Client(db, timeout=60).idempotent(by_order, shared_keys=True)(closure(["retry"]))(key) == ["first"]
