@@ -273,7 +273,13 @@ func (p *process) hasKeys(n uint64) bool {
 
 func (p *process) flush() error {
 	p.holds = keySet{}
-	return p.mustAsk("+OK", "FLUSHALL")
+	if !p.isHapax() {
+		return p.mustAsk("+OK", "FLUSHALL")
+	}
+	return errors.Join( // the right is taken back, so that the loads measure the defaults
+		p.mustAsk("+OK", "ACL", "SETUSER", "default", "skip-idem-protect"),
+		p.mustAsk("+OK", "FLUSHALL"),
+		p.mustAsk("+OK", "ACL", "SETUSER", "default", "idem-protect"))
 }
 
 // fill sends n requests of about that many bytes.

@@ -215,5 +215,8 @@ func (l *clusterLoad) check() {
 		t.Errorf("no order explains what the clients saw:\n%s", commands)
 	}
 	t.Logf("%d replies", l.seen.Replies())
-	l.c.Want("+OK", "FLUSHALL")
+	leader := harness.Dial(t, l.c.Leader().Server)
+	for _, command := range []string{"ACL SETUSER default skip-idem-protect", "FLUSHALL", "ACL SETUSER default idem-protect"} {
+		leader.Want("+OK", command)
+	}
 }

@@ -109,7 +109,7 @@ func TestAuditOfRemovedRecords(t *testing.T) {
 	for _, key := range []string{"a", "b", "c", "d", "e", "f"} {
 		w.Want(`["acquired"]`, "IDEM "+key+" BEGIN f o 600000")
 	}
-	w.Do("ACL", "SETUSER", "ann", "on", ">secret", "+@all", "~*")
+	w.Do("ACL", "SETUSER", "ann", "on", ">secret", "+@all", "~*", "skip-idem-protect")
 	w.Want("+OK", "AUTH ann secret")
 	w.Want("1", "DEL a nothing")
 	w.Want("+OK", "MULTI")

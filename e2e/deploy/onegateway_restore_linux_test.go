@@ -58,7 +58,7 @@ func TestOneGatewayAfterALoss(t *testing.T) {
 func (s *shop) undoAMistake() {
 	s.awaitMirror()
 	s.host.run(s.archive, `cd /var/lib/hapax-gateway; ask() { hapax server cli -e -s data/hapax.sock "$@"; }
-ask DEL $(ask KEYS 'httpidem:*')`)
+for key in $(ask KEYS 'httpidem:*'); do ask DELEX $key; done`)
 	s.host.systemctl("stop", followUnit)
 	s.payments.pay("after-the-mistake")
 

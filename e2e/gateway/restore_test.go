@@ -28,7 +28,7 @@ func TestRestoreKeepsTheOperationsOfAGateway(t *testing.T) {
 func keepOperations(t *testing.T, start func(dir string) (addr string)) {
 	s := newRestoredShop(t)
 	dir, dest, restored := t.TempDir(), t.TempDir(), t.TempDir()
-	store := harness.Start(t, dir)
+	store := harness.Start(t, dir, "--idem-protect", "no")
 	follower := harness.LaunchAt(t, "follower", t.TempDir(), nil, nil, []string{"backup", dir, dest, "--follow"})
 	follower.AwaitLog("generation 1")
 	s.startGateway(store.Addr)

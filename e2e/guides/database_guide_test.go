@@ -90,7 +90,8 @@ func TestDepositIsBookedOnceUnderKills(t *testing.T) {
 	attempt.Wait()
 
 	t.Log("Hapax has forgotten the key")
-	wire.Do("FLUSHALL")
+	wire.Want("+OK", "CONFIG SET idem-protect no")
+	wire.Want("+OK", "FLUSHALL")
 	wantEnd(t, deposit("7", "500"), true, "deposit 1\n")
 	wantEnd(t, deposit("8", "900"), false, "another deposit")
 	harness.WantEqual(t, 2000, number(balance))

@@ -82,7 +82,7 @@ func documents(t *testing.T) []string {
 func runBlock(t *testing.T, s running, parsed *transcript.Script, protocol int) {
 	t.Helper()
 	clean := harness.Dial(t, s.Server)
-	for _, command := range []string{"CONFIG SET idem-protect no", "FLUSHALL", "FUNCTION FLUSH", "CONFIG RESETSTAT", "ACL LOG RESET"} {
+	for _, command := range []string{"CONFIG SET idem-protect no", "FLUSHALL", "CONFIG SET idem-protect auto", "FUNCTION FLUSH", "CONFIG RESETSTAT", "ACL LOG RESET"} {
 		clean.Want("+OK", command)
 	}
 	clean.Do("ACL", "DELUSER", "payments", "report", "cleaner")

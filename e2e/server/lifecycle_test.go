@@ -35,7 +35,7 @@ func TestStopInOrder(t *testing.T) {
 			c.Want(`["pending"]`, "IDEM order:42 BEGIN digest attempt 600000")
 			c.Want(`["duplicate"]`, "DEDUP message:8 CLAIM 600000")
 			c.Want("-SETTLED The token has accepted this claim already", "DEDUP message:8 ACCEPT "+token)
-			c.Want("1", "DEL message:8")
+			c.Want("1", "DELEX message:8")
 			if _, next := claimMessage(c); next <= fence {
 				t.Errorf("the fence is %d after %d", next, fence)
 			}

@@ -93,6 +93,8 @@ type Process interface {
 	PurgeMemory()
 	// Warn writes a warning to the server's log.
 	Warn(text string)
+	// WarnOfSweep is Warn at most once a minute, because a program may clear its cache for each request.
+	WarnOfSweep(text string)
 	// Shutdown begins an orderly stop. The connection gets no reply, unless refused returns
 	// true: then the last snapshot failed and the server keeps running.
 	Shutdown(m ShutdownMode) (refused func() bool, err error)

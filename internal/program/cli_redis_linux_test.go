@@ -88,7 +88,7 @@ func TestCLIPrintsAsRedisCLI(t *testing.T) {
 	t.Parallel()
 	dir, tlsPort := t.TempDir(), testserver.FreePort(t)
 	issue(t, dir, "server", "client")
-	server := serve(t, nil, "--requirepass", "secret", "--user", "shop on >a/b +@all ~*", "--unixsocket", filepath.Join(dir, "s"),
+	server := serve(t, nil, "--idem-protect", "no", "--requirepass", "secret", "--user", "shop on >a/b +@all ~*", "--unixsocket", filepath.Join(dir, "s"),
 		"--tls-port", tlsPort, "--tls-cert-file", dir+"/server.crt", "--tls-key-file", dir+"/server.key", "--tls-ca-cert-file", dir+"/ca.crt")
 	admin := server.dial()
 	admin.do("AUTH", "secret")

@@ -29,6 +29,10 @@ func TestSafestValues(t *testing.T) {
 		{"idem-evict", "no", "yes", "no"},
 		{"idem-protect", "no", "yes", "yes"},
 		{"idem-protect", "yes", "no", "yes"},
+		{"idem-protect", "no", "auto", "auto"},
+		{"idem-protect", "auto", "no", "auto"},
+		{"idem-protect", "auto", "yes", "yes"},
+		{"idem-protect", "yes", "auto", "yes"},
 		{"cluster-reads", "lease", "quorum", "quorum"},
 		{"cluster-voters", "3", "5", "3"},
 	} {

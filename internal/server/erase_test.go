@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -38,7 +39,7 @@ func TestEraseWorksWithFullDiskAndMemory(t *testing.T) {
 		require.Equal(t, ":1\r\n", m.do("DEDUP", keys[0], "ERASE"))
 		require.Equal(t, ":1\r\n", m.do("EVAL", fmt.Sprintf("return redis.call('DEDUP', %q, 'ERASE')", keys[1]), "0"))
 	}
-	l.srv.Retune(session.Tunables{MaxMemory: 1, ProtectRecords: true})
+	l.srv.Retune(session.Tunables{MaxMemory: 1, Protection: command.ProtectRecords})
 	require.Contains(t, m.do("SET", "k", "v"), "-OOM")
 	erase("a", "b")
 	l.srv.Retune(session.Tunables{})

@@ -197,7 +197,7 @@ func TestProtectionInATransaction(t *testing.T) {
 	l := newLab(t)
 	m := l.session()
 	require.Equal(t, "*1\r\n$8\r\nacquired\r\n", m.do("IDEM", "operation", "BEGIN", "f", "o", "600000"))
-	l.srv.Retune(session.Tunables{ProtectRecords: true})
+	l.srv.Retune(session.Tunables{Protection: command.ProtectRecords})
 	m.do("MULTI")
 	m.do("SET", "operation", "gone")
 	m.do("SET", "k", "v")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -187,7 +188,7 @@ func TestReferenceCannotBeForged(t *testing.T) {
 }
 
 func TestRecordsOnDiskAreProtected(t *testing.T) {
-	l := serve(t, variants()[0], onDisk, tuned(func(t *session.Tunables) { t.ProtectRecords = true }))
+	l := serve(t, variants()[0], onDisk, tuned(func(t *session.Tunables) { t.Protection = command.ProtectRecords }))
 	p := l.dial()
 	l.completeOnDisk(p, "k")
 	for _, text := range []string{"DEL k", "SET k v", "PEXPIRE k 1", "FLUSHALL"} {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -42,7 +43,7 @@ func TestFailedConversionStopsOnlyBackups(t *testing.T) {
 
 // The placeholder of a lost record lets no operation run again.
 func TestPlaceholderIsRefused(t *testing.T) {
-	p := serve(t, variants()[0], tuned(func(t *session.Tunables) { t.ProtectRecords = false })).dial()
+	p := serve(t, variants()[0], tuned(func(t *session.Tunables) { t.Protection = command.ProtectNothing })).dial()
 	for kind, request := range map[results.Kind][]string{results.Idem: {"IDEM", "k", "BEGIN", "f", "me", "1000"}, results.Dedup: {"DEDUP", "k", "CLAIM", "1000"}} {
 		require.Equal(t, "+OK", p.do("SET", "k", string(results.Placeholder(kind)), "PX", "600000"))
 		require.Contains(t, p.do(request...), "-BADRECORD")

@@ -108,6 +108,14 @@ func (h host) PurgeMemory() {
 
 func (h host) Warn(text string) { h.ex.instance.Logf(loglevel.Warning, "%s", text) }
 
+func (h host) WarnOfSweep(text string) {
+	const minuteNano = 60_000_000_000
+	next, now := &h.ex.instance.nextSweepWarningNano, h.ex.instance.Engine.Clock.MonoNano()
+	if due := next.Load(); now >= due && next.CompareAndSwap(due, now+minuteNano) {
+		h.Warn(text)
+	}
+}
+
 func (h host) Shutdown(m command.ShutdownMode) (refused func() bool, err error) {
 	return h.ex.instance.Server.Shutdown(m)
 }

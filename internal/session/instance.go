@@ -62,6 +62,8 @@ type Instance struct {
 
 	challenges command.Challenges
 
+	nextSweepWarningNano atomic.Int64
+
 	// The lock of the first shard guards these three.
 	scripts   scripts.Runtime
 	scriptRun scriptRun

@@ -150,7 +150,7 @@ hapax.Client(redis.Redis.from_url("${server.url}"), timeout=60).run("long", lamb
       assert.equal(await first('docs/start/use-a-library.md'), 'charging order-7\nreceipt-42\n');
       assert.equal(await second('docs/start/use-a-library.md'), 'receipt-42\n');
       assert.deepEqual(await inGo(), ['receipt-42', true]);
-      await server.db.del('hapax:order-7');
+      await server.db.call('DELEX', 'hapax:order-7');
     }
     assert.deepEqual(await inGo(), [['go', 'order-7', 5], false]);
     assert.equal(await inJS('clients/js/README.md'), "[ 'go', 'order-7', 5 ] true\n");

@@ -44,7 +44,7 @@ const variants = {
 for (const [name, connect] of Object.entries(variants)) {
   test(`${name}: commands are binary-safe and obey keyPrefix`, async (t) => {
     const keyPrefix = lacksKeyPrefix && name.startsWith('node-redis') ? '' : `${newKey()}:`;
-    if (keyPrefix === '') await server.db.flushall();
+    if (keyPrefix === '') for (const key of await server.db.keysBuffer('*')) await server.db.call('DELEX', key);
     const client = new Client(await connect(t, server.port, { keyPrefix }), patient);
     const result = Buffer.from([0xff, 0, 0x80]);
 
@@ -175,7 +175,7 @@ describe('run', { concurrency: true }, () => {
 
     test(`${mode}: a value is stored although its record has gone`, async (t) => {
       const [client, key] = [connect(t, { mode }), newKey()];
-      await client.run(key, () => server.db.del(`hapax:${key}`));
+      await client.run(key, () => server.db.call('DELEX', `hapax:${key}`));
       assert.deepEqual(await client.run(key, never), { value: 1, replayed: true });
     });
 
@@ -358,7 +358,7 @@ describe('run', { concurrency: true }, () => {
     const [client, key] = [connect(t), newKey()];
     let waiter;
     await client.run(key, async () => {
-      await server.db.del(`hapax:${key}`);
+      await server.db.call('DELEX', `hapax:${key}`);
       await assert.rejects(client.run(key, never), hapax.InProgressError);
       await assert.rejects(client.run(key, never, { fingerprint: 'other' }), hapax.KeyReusedError);
       waiter = client.run(key, never, waiting);

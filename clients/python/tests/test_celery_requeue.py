@@ -211,7 +211,7 @@ class Countdown:
     def lapse(self, left):
         """Leave the claim of a process that has been killed, or has paused. Return its token."""
         deliver(self.task, left)
-        self.db.delete(self.record)
+        self.db.execute_command("DELEX", self.record)
         seen, self.runs = self.claim, []
         token = self.store.dedup_claim(self.record, 0.002, fingerprint=seen["fingerprint"], label=seen["label"]).token
         eventually(lambda: self.store.dedup_info(self.record)["lease_ms"] == 0)

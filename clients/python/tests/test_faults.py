@@ -159,7 +159,7 @@ def test_a_value_waits_for_the_server(connect, proxy, db, key, clock, mode, what
 @pytest.mark.parametrize("mode", MODES)
 def test_a_record_that_is_lost_during_the_work_does_not_run_again(client, db, key, mode):
     def work(op):
-        db.delete("hapax:" + key)
+        db.execute_command("DELEX", "hapax:" + key)
         with ThreadPoolExecutor() as pool:
             for fingerprint, error in (None, hapax.InProgress), ("another", hapax.KeyReused):
                 with pytest.raises(error):
@@ -182,7 +182,7 @@ def test_a_slow_claim_does_not_take_over_from_its_own_process(proxy, db, key):
             proxy.repair()
             owners.append(pool.submit(client.run, key, lambda op: started.set() or finish.wait(), lease=HOUR))
             started.wait()
-            db.delete("hapax:" + key)
+            db.execute_command("DELEX", "hapax:" + key)
 
     owners, proxy.fault = [], overtake
     with ThreadPoolExecutor() as pool:

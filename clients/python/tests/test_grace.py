@@ -339,7 +339,7 @@ def test_the_wait_outlives_a_cancelled_request(proxy, db, loop, key):
     scope = {"type": "http", "method": "POST", "path": "/", "headers": [(b"idempotency-key", b"k")]}
     loop.run_until_complete(once(dict(scope), receive, send))
     (record_key,) = db.keys(key + "*")
-    db.delete(record_key)
+    db.execute_command("DELEX", record_key)
     cut_off_owner(db, record_key, "lease")
     proxy.requests.clear()
     retry = loop.create_task(once(dict(scope), receive, send))

@@ -322,7 +322,7 @@ def test_a_response_waits_for_the_store(site, proxy, clock):
 
 def test_another_request_takes_a_lost_record(site, db):
     def lose(body):
-        db.delete(name := record_key(s, db))
+        db.execute_command("DELEX", name := record_key(s, db))
         patient(db).dedup_claim(name, HOUR, fingerprint="another")
         return 201, [], b""
 

@@ -143,7 +143,7 @@ func TestReadOnlyRefusesAForm(t *testing.T) {
 func TestResolvesOnlyWhatWasShown(t *testing.T) {
 	v := newVisit(t, Options{})
 	old := v.stuck("k", "first")
-	v.do("del", "k")
+	v.do("delex", "k")
 	form := v.stuck("k", "second")
 	form.Del("owner-is-dead")
 	for _, step := range []string{"/operations/confirm", "/operations/resolve"} {
@@ -210,6 +210,7 @@ func TestOnlyAPersonStartsASearch(t *testing.T) {
 	_, err := pipe.Exec(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, maxRows, strings.Count(v.await("/operations", "202 open, the oldest 200 shown"), "/operations/show?key="))
+	v.do("config", "set", "idem-protect", "no")
 	v.do("flushall")
 	require.Contains(t, v.send("/operations?search=1", nil).Body.String(), "202 open")
 	v.await("/operations", "No operation is open.")

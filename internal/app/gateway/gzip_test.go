@@ -173,7 +173,7 @@ func TestARecordChangesBetweenTheTwoFingerprints(t *testing.T) {
 			older.callGzipped("k", book, "Say: nothing-done").is(t, 200, "run 1")
 			retry := newer.inBackground(func() answer { return newer.callGzipped("k", book) })
 			if key := <-conflict; c.expires {
-				require.EqualValues(t, 1, older.store.Redis().Del(t.Context(), key).Val())
+				require.Equal(t, 1, testserver.Delete(t, older.store.Redis(), key))
 			}
 			if c.rival != "" {
 				older.callGzipped("k", c.rival).is(t, 200, "run 2")

@@ -19,6 +19,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
@@ -130,7 +131,7 @@ func TestAFollowerEndsNormallyOnlyIfTheStreamIsStored(t *testing.T) {
 		}, 200, "ab"},
 		"lost key": {"", func(t *testing.T, s *generator, g *running) {
 			rdb := g.store.Redis().(*redis.Client)
-			require.EqualValues(t, 1, rdb.Del(t.Context(), digest.RecordKey(digest.DefaultPrefix, s.last.Load().Header.Get(operationHeader))).Val())
+			require.Equal(t, 1, testserver.Delete(t, rdb, digest.RecordKey(digest.DefaultPrefix, s.last.Load().Header.Get(operationHeader))))
 			other := newGateway(t, &redis.Options{Addr: rdb.Options().Addr, ReadTimeout: patience}, newService(t, nil).URL, oneRoute(streamed))
 			other.runPatiently()
 			other.pay("k").is(t, 201, "run")
@@ -175,7 +176,7 @@ func TestAFollowerBreaksIfAnotherRequestHasTakenTheKey(t *testing.T) {
 	s.deliver(t, g.beginStream("k"), "a")
 	follower := g.join("k", "a")
 	rdb := g.store.Redis().(*redis.Client)
-	require.EqualValues(t, 1, rdb.Del(t.Context(), digest.RecordKey(digest.DefaultPrefix, s.last.Load().Header.Get(operationHeader))).Val())
+	require.Equal(t, 1, testserver.Delete(t, rdb, digest.RecordKey(digest.DefaultPrefix, s.last.Load().Header.Get(operationHeader))))
 	other := newGateway(t, &redis.Options{Addr: rdb.Options().Addr, ReadTimeout: patience}, newService(t, nil).URL, oneRoute(streamed))
 	other.runPatiently()
 	other.do("POST /pay", "amount=2", "Idempotency-Key: k").is(t, 201, "run")
@@ -249,7 +250,7 @@ func TestNobodyJoinsAfterALostLease(t *testing.T) {
 	g := start(t, s.service, oneRoute(joinable+", wait: 0s, lease: 3s"))
 	first := g.beginStream("k")
 	record := digest.RecordKey(digest.DefaultPrefix, s.last.Load().Header.Get(operationHeader))
-	require.EqualValues(t, 1, g.store.Redis().(*redis.Client).Del(t.Context(), record).Val())
+	require.Equal(t, 1, testserver.Delete(t, g.store.Redis(), record))
 	until(t, func() bool { // until the next renewal has failed
 		retry := g.beginStream("k")
 		defer retry.Body.Close()

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 const (
@@ -195,7 +196,7 @@ func TestAStreamBreaksIfAnotherRequestHasTakenItsKey(t *testing.T) {
 		for key, body := range map[string]string{"retried": "amount=1", "reused": "amount=2"} {
 			res := g.beginStream(key)
 			record := digest.RecordKey(digest.DefaultPrefix, s.last.Load().Header.Get(operationHeader))
-			require.EqualValues(t, 1, rdb.Del(t.Context(), record).Val())
+			require.Equal(t, 1, testserver.Delete(t, rdb, record))
 			other.do("POST /pay", body, "Idempotency-Key: "+key).is(t, 201, "run")
 			s.send("whole", endPart)
 			requireBreak(t, res, "whole")

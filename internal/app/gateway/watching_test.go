@@ -69,7 +69,7 @@ func (g *running) recordKeys() []string {
 }
 
 func (g *running) loseRecords() {
-	require.NoError(g.t, g.store.Redis().Del(context.Background(), g.recordKeys()...).Err())
+	testserver.Delete(g.t, g.store.Redis(), g.recordKeys()...)
 }
 
 // decide is an operator's decision about the only operation.

@@ -24,6 +24,9 @@ const (
 	RegistryKeyPrefix = subject.RegistryKeyPrefix
 )
 
+// StoreIDKey has the id by which gateways know their store.
+const StoreIDKey = subject.StoreIDKey
+
 // Kind classifies the record: see subject.Record.Kind.
 func (o Operation) Kind() Kind { return o.record().Kind() }
 

@@ -13,10 +13,17 @@ import (
 
 var refused = "-" + command.ErrProtected.Error()
 
+func refusalOf(request []string) string {
+	if slices.Contains([]string{"flushdb", "flushall", "swapdb"}, strings.ToLower(request[0])) {
+		return flushRefused
+	}
+	return refused
+}
+
 // protected returns a harness with idem-protect and a live record of IDEM under i, of DEDUP under d.
 func protected(t *testing.T) *commandtest.Harness {
 	h := newHarness(t)
-	h.Ctx.ProtectRecords = true
+	h.Ctx.Protection = command.ProtectRecords
 	require.Equal(t, "*1\r\n$8\r\nacquired", h.Do("IDEM", "i", "BEGIN", "f", "o", "60000"))
 	require.Contains(t, h.Do("DEDUP", "d", "CLAIM", "60000"), "claimed")
 	return h
@@ -67,7 +74,7 @@ func TestEveryWriteCommandLeavesRecords(t *testing.T) {
 				}
 				request = append(request, arg)
 			}
-			h.RequireSilent(func() { require.Equal(t, refused, h.Do(request...), "%q", request) })
+			h.RequireSilent(func() { require.Equal(t, refusalOf(request), h.Do(request...), "%q", request) })
 		}
 		tested++
 	}
@@ -97,15 +104,14 @@ func TestProtectionIsExact(t *testing.T) {
 	h.Sess.DB = 1
 	h.Do("SET", "i", "v")
 	require.Equal(t, refused, h.Do("COPY", "i", "i", "DB", "0", "REPLACE"))
-	require.Equal(t, refused, h.Do("FLUSHALL"))
-	require.Equal(t, refused, h.Do("SWAPDB", "1", "0"))
+	require.Equal(t, flushRefused, h.Do("FLUSHALL"))
+	require.Equal(t, flushRefused, h.Do("SWAPDB", "1", "0"))
 	require.Equal(t, "+OK", h.Do("SWAPDB", "1", "2"))
 	require.Equal(t, "+OK", h.Do("FLUSHDB"))
 
 	// Expired records protect nothing, and other values that begin like one neither.
 	h.Ctx.NowMilli += 3_000_000_000
 	h.Do("SET", "like", "\xf1ID")
-	h.Do("ONCE", "o", "60000")
 	require.Equal(t, "+OK", h.Do("FLUSHALL"))
 }
 
@@ -119,7 +125,7 @@ func TestUserMayChangeRecords(t *testing.T) {
 	for _, request := range requests {
 		h := protected(t)
 		h.Do("SET", "s", "v")
-		require.Equal(t, refused, h.Do(request...), "the user default has no such right")
+		require.Equal(t, refusalOf(request), h.Do(request...), "the user default has no such right")
 		require.Equal(t, "+OK", h.Do("ACL", "SETUSER", "default", "skip-idem-protect"))
 		require.NotEmpty(t, h.Written(func() { require.NotContains(t, h.Do(request...), "-", "%q", request) }))
 	}

@@ -16,7 +16,7 @@ import (
 // and some other keys.
 func audited(t *testing.T) *commandtest.Harness {
 	h := protected(t)
-	h.Ctx.ProtectRecords, h.Ctx.Audited, h.Sess.Addr = false, true, "10.0.0.7:4711"
+	h.Ctx.Protection, h.Ctx.Audited, h.Sess.Addr = command.ProtectNothing, true, "10.0.0.7:4711"
 	for _, request := range []string{"SET s v", "SADD set a", "ZADD z 1 a", "RPUSH l 1", "ONCE o 60000", "GEOADD g 1 1 m"} {
 		require.NotEqual(t, byte('-'), h.Do(strings.Fields(request)...)[0])
 	}

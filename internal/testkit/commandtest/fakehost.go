@@ -140,10 +140,11 @@ func (f *FakeHost) Set(pairs [][2]string) error {
 func (f *FakeHost) Rewrite() error {
 	return command.Error("ERR The server is running without a config file")
 }
-func (f *FakeHost) ResetStats()           { f.Resets++ }
-func (f *FakeHost) Warn(text string)      { f.Warnings = append(f.Warnings, text) }
-func (f *FakeHost) PurgeMemory()          { f.purges++ }
-func (f *FakeHost) Stats() *command.Stats { s := f.Report; return &s }
+func (f *FakeHost) ResetStats()             { f.Resets++ }
+func (f *FakeHost) Warn(text string)        { f.Warnings = append(f.Warnings, text) }
+func (f *FakeHost) WarnOfSweep(text string) { f.Warn(text) }
+func (f *FakeHost) PurgeMemory()            { f.purges++ }
+func (f *FakeHost) Stats() *command.Stats   { s := f.Report; return &s }
 
 func (f *FakeHost) Shutdown(m command.ShutdownMode) (func() bool, error) {
 	if m.Abort {

@@ -233,7 +233,7 @@ func (r *Recorder) dedupCommand(rnd *rand.Rand) []string {
 	case 4:
 		return []string{"DEDUP", key, "RENEW", token, "600000"}
 	case 5:
-		return []string{"DEL", key}
+		return []string{"DELEX", key}
 	}
 	claim := []string{"DEDUP", key, "CLAIM", "600000"}
 	for _, option := range [][]string{

@@ -25,7 +25,7 @@ const untoldMark = "~"
 // is "" if none came.
 func (s linearClaim) step(args []string, reply string) (bool, linearClaim) {
 	switch {
-	case args[0] == "DEL":
+	case args[0] == "DELEX":
 		want := ":0\r\n"
 		if s.state != 0 {
 			want = ":1\r\n"

@@ -47,8 +47,10 @@ func (r *Recorder) longKeyCommand(n int, step longKeyStep) []string {
 		key = "i:" + strconv.Itoa(n)
 	}
 	switch {
-	case step == deleteLongKey:
+	case isIdem && step == deleteLongKey:
 		return []string{"DEL", key}
+	case step == deleteLongKey:
+		return []string{"DELEX", key}
 	case isIdem && step == beginLongKey:
 		return []string{"IDEM", key, "BEGIN", "f", "me", retention}
 	case isIdem:

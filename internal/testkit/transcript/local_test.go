@@ -257,7 +257,7 @@ func (s *settings) Set(pairs [][2]string) error {
 		case "notify-keyspace-events":
 			t.KeyEvents = session.KeyEvents(p[1])
 		case "idem-protect":
-			t.ProtectRecords = p[1] == "yes"
+			t.Protection = command.Protection(slices.Index(command.Protections, p[1]))
 		case "maxmemory-policy":
 			policy := slices.Index(shard.EvictionPolicies[:], p[1])
 			if policy < 0 {

@@ -42,7 +42,7 @@ func TestRestoreUntilTheTimeThatDumpShows(t *testing.T) {
 	dest, fresh := followed(t, func(c client) {
 		c.do("IDEM", "early", "BEGIN", "digest", "token", "600000")
 		c.nextMilli()
-		require.Equal(t, "+OK", c.do("FLUSHALL"))
+		require.Equal(t, "+OK", c.force("FLUSHALL"))
 		for n := range 25 {
 			c.do("IDEM", fmt.Sprint("late\n", n), "BEGIN", "digest", "token", "600000")
 		}

@@ -102,6 +102,13 @@ func (s server) dial() client {
 	return client{s.t, conn, bufio.NewReader(conn)}
 }
 
+// force is do for a command that idem-protect would refuse.
+func (c client) force(args ...string) string {
+	c.t.Helper()
+	require.Equal(c.t, "+OK", c.do("CONFIG", "SET", "idem-protect", "no"))
+	return c.do(args...)
+}
+
 // do returns the reply as a transcript writes it, but without brackets and quotes around it.
 func (c client) do(args ...string) string {
 	c.t.Helper()

@@ -73,7 +73,7 @@ func TestKeepOperationsOfDedup(t *testing.T) {
 	release := func(c client, key string) { c.settle(key, "ABANDON", tokens[key]) }
 	finish := func(c client, key string) { c.settle(key, "ACCEPT", tokens[key], "RESULT", "finished") }
 	erase := func(c client, key string) { require.Equal(t, "1", c.do("DEDUP", key, "ERASE")) }
-	remove := func(c client, key string) { c.do("DEL", key) }
+	remove := func(c client, key string) { c.force("DEL", key) }
 	shorten := func(c client, key string) { c.do("PEXPIRE", key, "1") }
 	renew := func(c client, key string) { c.settle(key, "RENEW", tokens[key], hour) }
 	pay := func(fingerprint, result string) step {
@@ -113,7 +113,7 @@ func TestKeepOperationsOfDedup(t *testing.T) {
 		subject.InboxKeyPrefix:   {nil, []step{first}, nil, "claimed"},
 	}
 	dest := followed(t, func(c client) {
-		for phase, between := range []func(){c.mistake, func() { c.do("FLUSHALL") }, func() {}} {
+		for phase, between := range []func(){c.mistake, func() { c.force("FLUSHALL") }, func() {}} {
 			for key, story := range stories {
 				for _, step := range [][]step{story.before, story.after, story.flushed}[phase] {
 					step(c, key)
@@ -161,7 +161,7 @@ func TestKeepOperationsNamesWhatMayHaveRunTwice(t *testing.T) {
 	finish := func(c client, key string) { c.settle(key, "ACCEPT", tokens[key], "RESULT", "finished") }
 	pay := func(c client, key string) { c.pay(key, "f", "paid") }
 	reuse := func(c client, key string) { c.hold(key, "another request") }
-	remove := func(c client, key string) { c.do("DEL", key) }
+	remove := func(c client, key string) { c.force("DEL", key) }
 	begin := func(c client, key string) {
 		tokens[key] += "x"
 		require.Equal(t, "acquired", c.do("IDEM", key, "BEGIN", "f", tokens[key], hour))
@@ -211,7 +211,7 @@ func TestKeepOperationsNamesWhatMayHaveRunTwice(t *testing.T) {
 		"paid, reused":                {[]step{pay}, nil, []step{reuse}, ""},
 	}
 	dest := followed(t, func(c client) {
-		for phase, between := range []func(){c.mistake, func() { c.do("FLUSHALL") }, func() {}} {
+		for phase, between := range []func(){c.mistake, func() { c.force("FLUSHALL") }, func() {}} {
 			for key, story := range stories {
 				for _, step := range [][]step{story.before, story.after, story.flushed}[phase] {
 					step(c, key)
@@ -247,10 +247,10 @@ func TestKeepOperationsOfOtherCommands(t *testing.T) {
 		c.do("IDEM", "open", "BEGIN", "f", "first", hour)
 		c.do("SET", "balance", "10")
 		c.mistake()
-		c.do("FLUSHALL")
+		c.force("FLUSHALL")
 		complete(c, "early", "second")
 		c.do("IDEM", "released", "BEGIN", "f", "first", hour)
-		c.do("DEL", "released")
+		c.force("DEL", "released")
 		complete(c, "released", "second")
 		c.do("IDEM", "pending", "BEGIN", "f", "first", hour)
 		c.do("IDEM", "run", "RUN", hour, "INCR", "balance")
@@ -333,7 +333,7 @@ func TestKeepOperationsNamesAnEarlierFlush(t *testing.T) {
 	dest := followed(t, func(c client) {
 		c.pay("early", "f", "first")
 		c.nextMilli()
-		c.do("FLUSHALL")
+		c.force("FLUSHALL")
 		c.mistake()
 		c.pay("late", "f", "first")
 	})

@@ -71,7 +71,7 @@ func TestResultsFromABackup(t *testing.T) {
 				c.settle(key, "ACCEPT", c.hold(key, "f"), "RESULT", "long", "RETAIN", "31536000000")
 			}
 			erase := func(c client, key string) { require.Equal(t, "1", c.do("DEDUP", key, "ERASE")) }
-			reopen := func(c client, key string) { require.Equal(t, "1", c.do("DEL", key)) }
+			reopen := func(c client, key string) { require.Equal(t, "1", c.force("DEL", key)) }
 			prolong := func(c client, key string) { require.Equal(t, "1", c.do("PEXPIRE", key, "999999999")) }
 			beginIdem := func(c client, key string) { require.Equal(t, "acquired", c.do("IDEM", key, "BEGIN", "f", "o", hour)) }
 			complete := func(c client, key string) { require.Equal(t, "1", c.do("IDEM", key, "COMPLETE", "f", "o", "receipt")) }
@@ -237,7 +237,7 @@ func TestAFlushInTheBackupEndsItsRecords(t *testing.T) {
 		c := s.dial()
 		c.pay("k", "f", "receipt")
 		deadline := c.do("PEXPIRETIME", "k")
-		require.Equal(t, "+OK", c.do(strings.Fields(flush)...))
+		require.Equal(t, "+OK", c.force(strings.Fields(flush)...))
 		succeeds(t, "backup", dir, dest)
 		require.Equal(t, "+OK", c.do("SET", "k", "another", "PXAT", deadline))
 		file := loseResults(t, s, dir, map[string]results.Kind{"k": results.Dedup})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/routing/registry"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 func TestEventsFollowTheirURLToANewRoute(t *testing.T) {
@@ -194,7 +195,7 @@ func TestAPauseSurvivesACrashDuringItsHandover(t *testing.T) {
 func (f *fleet) loseBodies(route string) {
 	for _, key := range f.rdb.Keys(f.Context(), "hapax-inbox:{"+route+"}*").Val() {
 		if f.rdb.Type(f.Context(), key).Val() == "string" {
-			require.NoError(f, f.rdb.Del(f.Context(), key).Err())
+			testserver.Delete(f, f.rdb, key)
 		}
 	}
 }

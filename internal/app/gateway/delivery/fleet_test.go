@@ -152,7 +152,7 @@ func (f *fleet) move(from, toURL string) {
 
 // forgetGateways leaves the store as if only gateways of v0.4 had used it.
 func (f *fleet) forgetGateways() {
-	require.NoError(f, f.rdb.Del(f.Context(), store.ValuePrefix+"routes", store.IDKey).Err())
+	testserver.Delete(f, f.rdb, store.ValuePrefix+"routes", store.IDKey)
 }
 
 // useUser gives the next gateways a user with these ACL rules.

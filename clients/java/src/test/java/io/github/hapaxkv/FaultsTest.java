@@ -136,7 +136,7 @@ class FaultsTest {
         op -> {
           awaitRenewal(store, key);
           op.checkOwnership();
-          send(store, "DEL", "hapax:" + key);
+          send(store, "DELEX", "hapax:" + key);
           assertThrows(
               InProgressException.class, () -> hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun));
           assertThrows(
