@@ -91,17 +91,18 @@ func TestFollowerBesideANode(t *testing.T) {
 	defer r.stop()
 	r.addr = "127.0.0.1:" + clients
 	r.await(" leads")
-	require.NoError(t, backup.NoteTail(dir, 1)) // from its time as a standalone server
 	foreign := filepath.Join(dest, "notes.txt")
 	require.NoError(t, os.WriteFile(foreign, nil, 0o600))
 	code, _, stderr := run(t, nil, "backup", dir, dest, "--follow")
 	require.NotZero(t, code, stderr)
-	require.Contains(t, r.persistenceInfo(), "backup_continuous:0")
+	require.Contains(t, r.persistenceInfo(), "backup_continuous:1")
 	require.NotContains(t, r.persistenceInfo(), "backup_age_sec")
 
 	require.NoError(t, os.Remove(foreign))
 	follower := begin(t, nil, "", "backup", dir, dest, "--follow")
 	follower.await("generation 1")
+	require.Equal(t, "+OK", r.dial().do("SET", "after the generation", "1"))
 	require.Zero(t, follower.stop())
-	require.Regexp(t, `backup_age_sec:\d{1,5}\s+backup_continuous:0`, r.persistenceInfo())
+	require.Contains(t, succeeds(t, "restore", dest, "--dir", t.TempDir()), "added the tail")
+	require.Regexp(t, `backup_age_sec:\d{1,5}\s+backup_continuous:1`, r.persistenceInfo())
 }

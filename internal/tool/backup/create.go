@@ -21,7 +21,7 @@ type Options struct {
 	// How many generations stay: the newest ones, and the last of so many days and weeks. Without any of them, all stay.
 	Keep, KeepDaily, KeepWeekly int
 	// KeepTail is for the backup process: the tail of this many generations stays, counted as for Keep. If it is 0, the
-	// tail of the last two stays, and a node gets no tail.
+	// tail of the last two stays.
 	KeepTail int
 
 	Adopt  bool   // go on if the newest generation is of another store, or has more records

@@ -6,47 +6,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFollowerGoesOnWhenItsStoreBecomesANode(t *testing.T) {
+func TestANodeGetsATailByDefault(t *testing.T) {
 	t.Parallel()
 	r := mirrorOf(newDirectory(), newDirectory())
-	s := withTwoFiles(t)
-	w := s.follower(r.local, Options{Keep: 2, Mirror: r})
-	require.NoError(t, w.round().NoteIn(s.fs, dataDir, nil))
-	w.payParts(1)
-	w.pay(1)
-	w.stop()
-	w.server = startOn(t, s.fs, withResults, asNode)
-	w.paid = s.paid
-	w.clock.AdvanceMilli(s.Clock.NowMilli() - startMilli)
-	waits := 0
-	w.f.store.Wait = func(int) bool {
-		waits++
-		w.pay(1)
-		return true
-	}
+	w := start(t, asNode, withResults).followNode(r.local, Options{Keep: 2, Mirror: r})
 	for number := 2; number <= 4; number++ {
-		waits = 0
-		made := w.round()
-		require.Equal(t, number, made.Number)
-		require.Empty(t, made.Caveat)
-		require.Positive(t, waits, "it waits until the node has caught up")
+		require.Nil(t, w.payAndCommit())
+		requireResults(t, r.local, 0, w.paid)
 		requireResults(t, r.there, 0, w.paid)
-		w.pay(1)
-		require.Nil(t, w.round())
-		require.Zero(t, w.f.SafeMilli())
+		require.NotZero(t, w.f.SafeMilli())
 		w.clock.AdvanceMilli(everyMilli)
+		require.Equal(t, number, w.payAndCommit().Number)
 	}
-	require.Empty(t, partsIn(t, r.local))
-	require.Empty(t, partsIn(t, r.there))
+	require.True(t, w.f.AwaitsCommit())
 	requireRefused(t, w.follower(w.d, Options{}).f.Copy(), "another backup with --follow")
-
-	w.stop()
-	last := w.round()
-	require.Less(t, last.TimeMilli, w.Clock.NowMilli()-everyMilli)
-	require.Nil(t, w.round())
-	w.clock.AdvanceMilli(everyMilli)
-	require.True(t, w.round().Unchanged)
-	require.Equal(t, last.Number, requireGood(t, r.there)[0])
 }
 
 func TestStoppedNodeThatIsBehindEndsNoFollower(t *testing.T) {

@@ -54,22 +54,6 @@ func Expected(fsys vfs.FS, dir string) bool {
 	return err == nil
 }
 
-// Expect makes Expected true, so that an alert fires if the first backup never comes.
-func Expect(fsys vfs.FS, dir string) error {
-	return writeText(fsys, path.Join(dir, datadir.BackupName), Last{}.encode())
-}
-
-// NoteIn records in the data directory that the newest generation has reached the mirror. The directory may have
-// another store by now, which it leaves alone.
-func (m *Mirrored) NoteIn(fsys vfs.FS, dir string) error {
-	last := ReadLast(fsys, dir)
-	if last.store != m.Newest.origin.store {
-		return nil
-	}
-	last.TimeMilli = m.Newest.TimeMilli
-	return writeText(fsys, path.Join(dir, datadir.BackupName), last.encode())
-}
-
 // history is the content of datadir.BackupHistoryName.
 type history struct {
 	newestMilli int64 // of the last generation, also if the mirror lacks it

@@ -37,8 +37,8 @@ What is lost or damaged in DEST stays there. The --keep flags apply to both.
 With --follow, the backup process keeps running. It adds a generation each hour, and archives
 the new records of the log each second, so a restore lacks only seconds. That needs appendonly
 yes. The archived log is called the tail. It allows point-in-time recovery (restore --until) to
-any moment since the last two generations, or the last N of --keep-tail. Beside a node of a
-cluster, the log is archived only with --keep-tail. At shutdown, stop the server first.
+any moment since the last two generations, or the last N of --keep-tail. At shutdown, stop the
+server first.
 
 ` + progname.Server() + ` check DEST lists and verifies the generations, and restore DEST --dir NEW makes
 a data directory from one. See docs/operating/backup.md.`,
@@ -48,7 +48,7 @@ a data directory from one. See docs/operating/backup.md.`,
 			c.flags.Func("keep", "keep the newest `N` generations", positive(&o.Keep))
 			c.flags.Func("keep-daily", "keep the last generation of each of `N` days (UTC)", positive(&o.KeepDaily))
 			c.flags.Func("keep-weekly", "keep the last generation of each of `N` weeks (from Monday)", positive(&o.KeepWeekly))
-			c.flags.Func("keep-tail", "with --follow: keep the archived log of the newest `N` generations (default 2). A node of a cluster has none without this flag", positive(&o.KeepTail))
+			c.flags.Func("keep-tail", "with --follow: keep the archived log of the newest `N` generations (default 2)", positive(&o.KeepTail))
 			c.flags.Func("mirror", "also keep the generations in this `REMOTE` of rclone, or directory", func(remote string) error {
 				o.mirror = remote
 				if remote == "" {
