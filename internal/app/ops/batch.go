@@ -159,6 +159,9 @@ func (it *Item) check(ctx context.Context, c Store) (err error) {
 	if seen != "" && seen != now.Version {
 		return fmt.Errorf("%w: it is %s now", ErrChanged, now.State)
 	}
+	if seen == "" && it.Decision.Create && !it.Decision.Happened && now.State.Open() {
+		return fmt.Errorf("%w: %w", ErrDecision, errNeedsVersion)
+	}
 	return it.Decision.Check(now)
 }
 

@@ -100,8 +100,9 @@ func inUTF16(text string) string {
 func TestAFileAsPeopleSaveIt(t *testing.T) {
 	b := newBench(t)
 	request := b.unknown(ops.Request{Caller: "c", IdempotencyKey: "k"}.Key(), "")
-	b.unknown("job", "")
-	const file = "key,caller,idempotency-key,outcome,status,body\n,c,k,happened,201,\"{\"\"é\"\":9}\"\njob,,,did-not-happen\nlater,,,,,\n"
+	job := b.unknown("job", "")
+	file := "version,key,caller,idempotency-key,outcome,status,body\n" +
+		request.Version + ",,c,k,happened,201,\"{\"\"é\"\":9}\"\n" + job.Version + ",job,,,did-not-happen\n,later,,,,,\n"
 	for _, saved := range []string{
 		file, "\ufeff" + strings.ReplaceAll(file, "\n", "\r\n"), strings.ReplaceAll(file, "\n", "\r"), strings.TrimSpace(file),
 		"sep=;\n" + strings.ReplaceAll(file, ",", ";"), inUTF16(strings.ReplaceAll(file, ",", "\t")), strings.ReplaceAll(file, ",", ", "),
@@ -146,26 +147,28 @@ func TestABadFileIsRefusedWhole(t *testing.T) {
 	b.unknown("job", "")
 	const start = "key,outcome,result,idempotency-key\njob,happened\n"
 	for file, want := range map[string]string{
-		"":                                   "no line has the names",
-		"PK\x03\x04":                         "Save it as CSV",
-		"job,happened\nkey,outcome\n":        "line 1: a decision comes before",
-		"Title\nkey,outcome,boddy\n":         `line 2: the column "boddy" is unknown`,
-		"key,outcome,Outcome\n":              "line 1: the column outcome is there twice",
-		"label,outcome\n":                    "line 1: the column key or",
-		"key,outcome,version\njob,done,\n":   "line 2: the version is missing",
-		"key,outcome,body\njob,done,x\n":     "line 2: the status is",
-		start + "a,yes\n\nb,,1\n":            "line 3: the outcome is \"yes\". Write happened or did-not-happen\nline 5: the outcome is \"\"",
-		start + "job,did-not-happen\n":       "line 3: line 2 names the same",
-		start + "a,did-not-happen,1\n":       "line 3: an operation that did not happen",
-		start + `a,happened,{"id":9}`:        "line 3: its quotes are wrong",
-		start + "a,happened,\"1\nb,happened": "line 3: its quotes are wrong",
-		start + "a,happened,{“id”:9}":        "line 3: the body or result begins like JSON",
-		start + "a,happened,1,,2":            "line 3: cell 5 has no column name",
-		start + "a,happened,caf\xe9":         "line 3: this is not UTF-8",
-		start + ",happened":                  "line 3: give either",
-		start + ",happened,,k":               "line 3: it is an HTTP request",
+		"":                                           "no line has the names",
+		"PK\x03\x04":                                 "Save it as CSV",
+		"job,happened\nkey,outcome\n":                "line 1: a decision comes before",
+		"Title\nkey,outcome,boddy\n":                 `line 2: the column "boddy" is unknown`,
+		"key,outcome,Outcome\n":                      "line 1: the column outcome is there twice",
+		"label,outcome\n":                            "line 1: the column key or",
+		"key,outcome,version\njob,done,\n":           "line 2: the version is missing",
+		"key,outcome,body\njob,done,x\n":             "line 2: the status is",
+		start + "a,yes\n\nb,,1\n":                    "line 3: the outcome is \"yes\". Write happened or did-not-happen\nline 5: the outcome is \"\"",
+		start + "job,happened\n":                     "line 3: line 2 names the same",
+		start + "a,did-not-happen\n":                 "line 3: did-not-happen needs the record's version",
+		"key,outcome,version\njob,did-not-happen,\n": "line 2: did-not-happen needs",
+		start + "a,did-not-happen,1\n":               "line 3: an operation that did not happen",
+		start + `a,happened,{"id":9}`:                "line 3: its quotes are wrong",
+		start + "a,happened,\"1\nb,happened":         "line 3: its quotes are wrong",
+		start + "a,happened,{“id”:9}":                "line 3: the body or result begins like JSON",
+		start + "a,happened,1,,2":                    "line 3: cell 5 has no column name",
+		start + "a,happened,caf\xe9":                 "line 3: this is not UTF-8",
+		start + ",happened":                          "line 3: give either",
+		start + ",happened,,k":                       "line 3: it is an HTTP request",
 
-		start + request.Key + ",did-not-happen\n,did-not-happen,,k": "line 4: line 3 names the same",
+		"key,outcome,version,idempotency-key\n" + request.Key + ",did-not-happen,1\n,did-not-happen,1,k": "line 3: line 2 names the same",
 	} {
 		_, err := ops.PlanFile(t.Context(), b.store, []byte(file), ops.FileOptions{}, nil)
 		require.ErrorIs(t, err, ops.ErrDecision, file)

@@ -111,7 +111,7 @@ func PrefixWarning(named []Operation, prefix string, ofGateways []string) string
 		return ""
 	}
 	return fmt.Sprintf("no gateway of this store has the prefix %q, so records with it do not block a retry through a gateway, and that retry RUNS THE OPERATION AGAIN. "+
-		"The gateways have only %s. Give the ids again, with the prefix of their route in --prefix. If a middleware with the prefix %[1]q has served them, do nothing",
+		"The gateways have only %s",
 		prefix, strings.Trim(fmt.Sprintf("%q", ofGateways), "[]"))
 }
 

@@ -188,6 +188,9 @@ func TestAListFromALedger(t *testing.T) {
 	require.Empty(t, batch.Apply(t.Context(), b.store, nil))
 	require.Equal(t, ops.Done, b.look("a:1").State)
 	b.wantMissing("a:2")
+	b.unknown("a:2", "a later attempt")
+	_, err = ops.PlanFile(t.Context(), b.store, []byte("key,outcome\na:2,did-not-happen\n"), ops.FileOptions{Create: true, VerbatimKeys: true}, nil)
+	require.ErrorContains(t, err, "did-not-happen needs the record's version")
 
 	for file, want := range map[string]string{
 		"key,caller\norder-1,ann\n":             "could give one account the response of another",

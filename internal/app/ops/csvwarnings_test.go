@@ -110,7 +110,7 @@ func TestTheColumnOperationID(t *testing.T) {
 	b.unknown(key, "")
 	other := b.unknown(ops.Request{IdempotencyKey: "other"}.Key(), "")
 	for _, name := range []string{"operation_id", "Hapax-Operation-Id"} {
-		require.Equal(t, []string{key}, keysOf(b.planFile(name+",outcome\n"+id+",did-not-happen", ops.FileOptions{}).Ready))
-		require.Equal(t, []string{other.Key}, keysOf(b.planFile(name+",idempotency-key,outcome\n"+id+",other,did-not-happen", ops.FileOptions{}).Ready))
+		require.Equal(t, []string{key}, keysOf(b.planFile(name+",outcome,status\n"+id+",happened,201", ops.FileOptions{}).Ready))
+		require.Equal(t, []string{other.Key}, keysOf(b.planFile(name+",idempotency-key,outcome,status\n"+id+",other,happened,201", ops.FileOptions{}).Ready))
 	}
 }
