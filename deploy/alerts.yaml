@@ -16,10 +16,12 @@ groups:
           summary: "The server {{ or $labels.pod $labels.instance $labels.job }} does not answer. Read its log, and start it again."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md
       - alert: HapaxRefusesWrites
-        # An alarm can come and go between scrapes, as keys expire on a full server. The errors show that case.
+        # An alarm can come and go between scrapes, as keys expire on a full server. The errors show that case. Those of a
+        # quarantine have their own alert.
         expr: |
           sum by (job, instance) (hapax_alarm) > 0
           or sum by (job, instance) (increase(hapax_errors_total{code=~"OOM|MISCONF|NOREPLICAS"}[5m])) > 0
+          unless on (job, instance) max_over_time(hapax_quarantined[6m]) == 1
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} refuses new operations. Usually its memory or disk is full. /readyz says why."
@@ -29,6 +31,12 @@ groups:
         annotations:
           summary: "The data directory of {{ $labels.instance }} was removed or replaced. Do not stop the server: it may have the only copy of the data."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/rescue.md
+      - alert: HapaxQuarantined
+        expr: max by (job) (hapax_quarantined) == 1
+        for: 1m
+        annotations:
+          summary: "{{ $labels.job }} was restored, and begins no operation. Complete the lost operations, and run hapax ops resume."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/restore.md#complete-the-lost-operations
       - alert: HapaxMemoryLow
         # The server decides, as for the warning in its log. The rest applies only if that metric is missing.
         expr: |

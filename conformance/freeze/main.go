@@ -209,7 +209,7 @@ func backups(dir string) func(releases.Answers) {
 	check(releases.Fill(ctx, rdb, releases.Parts[1], false))
 	output("backup", data, to)
 	return func(a releases.Answers) {
-		output("restore", to, "--dir", restored)
+		output("restore", to, "--dir", restored, "--resume")
 		a.AskKeys(ctx, ready(start(freePort(), "--dir", restored)))
 	}
 }

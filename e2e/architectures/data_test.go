@@ -70,7 +70,7 @@ func TestAStoreAndItsBackupOpen(t *testing.T) {
 		harness.OutputOf(t, nil, writer.with("server", "backup", dir, backup)...)
 		server.Kill()
 
-		harness.OutputOf(t, nil, reader.with("server", "restore", backup, "--dir", restored)...)
+		harness.OutputOf(t, nil, reader.with("server", "restore", backup, "--dir", restored, "--resume")...)
 		for _, dir := range []string{dir, restored} {
 			harness.OutputOf(t, nil, reader.with("server", "check", dir)...)
 			w := harness.Dial(t, reader.serve(t, dir).Server)

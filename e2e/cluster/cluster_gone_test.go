@@ -56,7 +56,7 @@ func TestAGroupsOnlyMemberComesBackWithItsSlots(t *testing.T) {
 	if err := os.Rename(n.Dir, n.Dir+"-rescue"); err != nil {
 		t.Fatal(err)
 	}
-	if code, out := harness.Hapax(t, nil, "restore", n.Dir+"-rescue/rescue.hsnap", "--dir", n.Dir); code != 0 {
+	if code, out := harness.Hapax(t, nil, "restore", n.Dir+"-rescue/rescue.hsnap", "--dir", n.Dir, "--resume"); code != 0 {
 		t.Fatal(out)
 	}
 	n.Launch()

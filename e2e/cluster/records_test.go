@@ -77,7 +77,7 @@ func TestAgesSurviveARestart(t *testing.T) {
 
 	files, _ := filepath.Glob(filepath.Join(dir, "snapshot", "*.hsnap"))
 	restored := filepath.Join(t.TempDir(), "restored")
-	if code, said := harness.Hapax(t, nil, "restore", files[len(files)-1], "--dir", restored); code != 0 || !strings.Contains(said, "restored 2 keys") {
+	if code, said := harness.Hapax(t, nil, "restore", files[len(files)-1], "--dir", restored, "--resume"); code != 0 || !strings.Contains(said, "restored 2 keys") {
 		t.Fatalf("restore: %d %s", code, said)
 	}
 	open.check("after restore", harness.StartOn(t, clock, restored))

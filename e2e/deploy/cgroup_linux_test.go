@@ -193,7 +193,7 @@ func fullServerStaysBelow(t *testing.T, h host) {
 	wantPeakBelow(s, "the save", limitBytes)
 	s.Kill()
 
-	code, output := harness.Hapax(t, nil, "restore", snapshot, "--dir", restored)
+	code, output := harness.Hapax(t, nil, "restore", snapshot, "--dir", restored, "--resume")
 	if code != 0 {
 		t.Fatal(output)
 	}

@@ -51,7 +51,7 @@ func TestOneGatewayAsThePageSays(t *testing.T) {
 	s.awaitDelivery("evt_early")
 
 	s.loseTheDisk()
-	s.restoreSteps("", stopEverything, fetchTheBackup, "If the data is lost", startAgain)
+	s.restoreSteps("", stopEverything, fetchTheBackup, "If the data is lost", startGateway, resume)
 	s.payments.wantReplays(s.payments.acknowledged())
 	s.host.units[followUnit].AwaitLog("this store now continues the backups")
 

@@ -4,7 +4,6 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
@@ -15,7 +14,8 @@ import (
 const (
 	stopEverything = "1. Stop everything"
 	fetchTheBackup = "2. Fetch and check the backup"
-	startAgain     = "6. Start the backup and the gateways"
+	startGateway   = "One gateway"
+	resume         = "6. Start the backup, and resume"
 )
 
 // TestOneGatewayAfterALoss loses the disk of a gateway whose backup has missed the last payments. None runs twice.
@@ -36,20 +36,16 @@ func TestOneGatewayAfterALoss(t *testing.T) {
 	harness.WantEqual(t, nil, os.RemoveAll(s.host.root+"/var/lib"))
 
 	s.restoreSteps("", stopEverything, fetchTheBackup, "If the data is lost")
+	s.restoreSteps("", startGateway)
+	s.wantQuarantine()
 	variables := runbookVariables(t, "one gateway")
-	script := strings.ReplaceAll(restoreBlocks(t, "One gateway", "sh")[0].Text, "&& sudo ", "&& exec ") // so that the server gets Ctrl-C
-	script = s.host.local.Replace(`sudo() { "$@"; }; ` + variables + script)
-	server := &harness.WebProgram{Server: &harness.Server{T: t}, Dir: s.archive, Command: []string{"env", s.host.path(), "bash", "-c", script}}
-	server.Launch()
-	server.AwaitLog("Ready")
 	blocks := restoreBlocks(t, lostOperations, "sh")
 	harness.WantText(t, "the runbook", restorePage(t), "`--dir $DATA`")
 	for i := range blocks {
 		blocks[i].Text = variables + strings.TrimSpace(blocks[i].Text) + " --dir $DATA"
 	}
 	s.completeLost(s.host, blocks)
-	harness.WantEqual(t, 0, server.Stop(syscall.SIGINT))
-	s.restoreSteps("", startAgain)
+	s.restoreSteps("", resume)
 	s.retryAll()
 	s.host.units[followUnit].AwaitLog("this store now continues the backups")
 }
@@ -76,7 +72,7 @@ for key in $(ask KEYS 'httpidem:*'); do ask DELEX $key; done`)
 		harness.WantText(s.t, "the runbook", restorePage(s.t), "`"+name+"`")
 		harness.WantText(s.t, "the output of restore", output, "\n"+name+":")
 	}
-	s.restoreSteps("", startAgain)
+	s.restoreSteps("", startGateway, resume)
 }
 
 // restoreSteps runs the steps with these titles. Each script begins with variables.
@@ -85,7 +81,8 @@ func (s *shop) restoreSteps(variables string, titles ...string) {
 	s.done["Restore"] = true
 	for _, title := range titles {
 		for _, block := range restoreBlocks(s.t, title, "sh") {
-			s.host.run(s.archive, runbookVariables(s.t, "one gateway")+variables+block.Text)
+			script := strings.Replace(block.Text, "ops resume", "ops resume --dir $DATA", 1)
+			s.host.run(s.archive, runbookVariables(s.t, "one gateway")+variables+script)
 		}
 	}
 }

@@ -157,7 +157,7 @@ type site struct {
 	payments *paymentLedger
 	troubled bool // each block of a runbook fails halfway, and runs twice
 
-	beforeGateways func() // runs in a restore, when the store is back
+	inQuarantine func() // runs in a restore, when the store and the gateways are back
 }
 
 func newSite(t *testing.T) *site {

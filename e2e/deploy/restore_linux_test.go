@@ -144,8 +144,8 @@ func (s *site) restore(cases ...string) {
 			continue
 		}
 		if title == lostOperations {
-			if s.beforeGateways != nil {
-				s.beforeGateways()
+			if s.inQuarantine != nil {
+				s.inQuarantine()
 			}
 			continue
 		}

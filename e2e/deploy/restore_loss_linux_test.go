@@ -36,7 +36,10 @@ func TestNothingRunsTwiceAfterALoss(t *testing.T) {
 		harness.WantEqual(t, nil, os.RemoveAll(m.root+"/var/lib/hapax"))
 	}
 
-	s.beforeGateways = func() { s.completeLost(first, restoreBlocks(t, lostOperations, "sh")) }
+	s.inQuarantine = func() {
+		s.wantQuarantine()
+		s.completeLost(first, restoreBlocks(t, lostOperations, "sh"))
+	}
 	s.restore("If the data is lost")
 	s.retryAll()
 	harness.WantText(t, "the library's result", first.run(s.archive, "./hapax ops show hapax:refund-7"), "re_9")
@@ -67,6 +70,13 @@ func (s *site) payAndList(list string) {
 	}
 	s.payments.pay("no-response")
 	harness.CreateFile(s.t, s.archive+"/ran.csv", list+s.payments.service.IDOf("no-response")+"\n")
+}
+
+// wantQuarantine retries a payment that the backup has, and one that it lacks.
+func (s *site) wantQuarantine() {
+	s.payments.wantReplays([]string{"backed-up"})
+	answer := harness.Exchange(http.MethodPost, s.payments.url, "no-response", http.Header{"Idempotency-Key": {"no-response"}, "Authorization": {"Bearer shop"}})
+	harness.WantEqual(s.t, http.StatusServiceUnavailable, answer.Status)
 }
 
 // completeLost runs the page's dry run, and then its command twice.

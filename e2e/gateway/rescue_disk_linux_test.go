@@ -104,7 +104,7 @@ func (s *doomedShop) loseAndStop(freeBytes int64) {
 
 // restore brings the shop back. Retries get no response, and are not charged again.
 func (s *doomedShop) restore(missingResults int) {
-	output := harness.MustRun(s.t, "restore", s.dir+"/rescue.hsnap", "--dir", s.dir+"-new")
+	output := harness.MustRun(s.t, "restore", s.dir+"/rescue.hsnap", "--dir", s.dir+"-new", "--resume")
 	harness.WantText(s.t, "restore", output, fmt.Sprintf("missing results: %d.", missingResults))
 	s.dir += "-new"
 	s.start()
@@ -151,7 +151,7 @@ func TestARescueWithoutSpaceTakesItsResultsFromABackup(t *testing.T) {
 		s.send(lateEvent)
 		s.loseAndStop(128 << 10)
 
-		output := harness.MustRun(t, "restore", s.dir+"/rescue.hsnap", "--dir", s.dir+"-new", "--results-from", backups)
+		output := harness.MustRun(t, "restore", s.dir+"/rescue.hsnap", "--dir", s.dir+"-new", "--resume", "--results-from", backups)
 		harness.WantText(t, "restore", output, fmt.Sprintf("took %d results", doomedPayments+1))
 		harness.WantText(t, "restore", output, "missing results: 2.")
 		s.dir += "-new"

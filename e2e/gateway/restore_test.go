@@ -57,11 +57,13 @@ func keepOperations(t *testing.T, start func(dir string) (addr string)) {
 	harness.WantText(t, "the output", out, "and that are lost: 2\n")
 	harness.WantEqual(t, false, strings.Contains(out, "WARNING"))
 	s.refuses.Store(false)
-	s.startGateway(start(restored))
+	addr := start(restored)
+	s.startGateway(addr)
 	s.sendHook("lost")
 	s.sendRequests("early")
 	s.sendRequests("late")
 	s.sendHook("late")
+	harness.OperatorAt(t, "redis://"+addr).Want(0, "Resumed", "resume")
 	s.awaitDelivered(4)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,7 +158,7 @@ func (s *restoredShop) awaitDelivered(events int) {
 }
 
 // The store stands for a restored one: it remembers a stopped gateway, and lacks the payment.
-func TestCreateWarnsOfAPrefixThatNoGatewayHas(t *testing.T) {
+func TestCreateRefusesAPrefixThatNoGatewayHas(t *testing.T) {
 	t.Parallel()
 	var runs atomic.Int64
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -176,12 +178,13 @@ func TestCreateWarnsOfAPrefixThatNoGatewayHas(t *testing.T) {
 	gateway.Stop(syscall.SIGTERM)
 	o.Want(0, "Reopened", "reopen", id, "--prefix", "shop:", "--yes")
 
-	const warning = `warning: no gateway of this store has the prefix "httpidem:"`
+	const unknown = `no gateway of this store has the prefix "httpidem:"`
 	ledger := harness.CreateFile(t, filepath.Join(t.TempDir(), "ran.csv"), "hapax:refund-7\noperation_id\n"+id+"\n")
 	create := []string{"resolve-many", "--file", ledger, "--happened", "--create", "--yes"}
-	o.Want(0, warning, "resolve", id, "--happened", "--create", "--dry-run")
-	o.Want(0, warning, create...)
-	harness.WantText(t, "the second run, which finds its own record", o.Want(0, warning, create...), `have only "shop:"`)
+	o.Want(2, unknown, "resolve", id, "--happened", "--create", "--yes")
+	harness.WantText(t, "the refusal", o.Want(2, unknown, create...), `have only "shop:"`, "add --prefix httpidem:")
+	o.Want(3, "", "show", id)
+	o.Want(0, "warning: "+unknown, append(create, "--prefix", "httpidem:")...)
 	out := o.Want(0, "warning: line 1: hapax:refund-7 is above", append(create, "--prefix", "shop:")...)
 	harness.WantEqual(t, 1, strings.Count(out, "warning"))
 

@@ -70,9 +70,10 @@ func MustRun(t *testing.T, args ...string) string {
 	return output
 }
 
+// StartRestored serves a backup without a quarantine.
 func StartRestored(t *testing.T, dest string, flags ...string) *Server {
 	t.Helper()
 	dir := t.TempDir()
-	MustRun(t, append([]string{"restore", dest, "--dir", dir}, flags...)...)
+	MustRun(t, append([]string{"restore", dest, "--dir", dir, "--resume"}, flags...)...)
 	return Start(t, dir)
 }

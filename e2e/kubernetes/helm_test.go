@@ -207,6 +207,7 @@ func TestChartExplainsBadValues(t *testing.T) {
 		{"groups", "server.args={--leader-port,x}", "Remove leader-port"},
 		{"groups", "server.env[0].name=HAPAX_CLUSTER_ENABLED", "Remove cluster-enabled"},
 		{"groups", "backup.restore=disk,backup.generation=3", "set backup.group"},
+		{"groups", "backup.resume=true", "Set backup.resume: false"},
 		{"groups", "backup.group=3", "above server.groups"},
 		{"one-node", "server.nodes=2", "nodes"},
 		{"one-node", "server.maxmemory=1Gi", "maxmemory"},
@@ -238,6 +239,7 @@ func TestChartKeepsGroupsApart(t *testing.T) {
 		"server.groups=3": `"--mirror=offsite:hapax/g3"`,
 		"server.groups=3,backup.restore=disk,backup.group=3,backup.until=2027-01-15T08:00:10.250Z":                        `--until, "2027-01-15T08:00:10.250Z"]`,
 		"server.groups=3,backup.restore=disk,backup.group=3,backup.until=2027-01-15T08:00:10Z,backup.keepOperations=true": `10Z", --keep-operations]`,
+		"server.groups=3,backup.restore=disk,backup.group=3,backup.resume=true":                                           `/data, --resume]`,
 		"server.groups=3,backup.restore=mirror,backup.group=3":                                                            `"offsite:hapax/g3", /backup]`,
 	} {
 		if third, others := objects(set); !slices.Equal(others, two) || !strings.Contains(third, want) {

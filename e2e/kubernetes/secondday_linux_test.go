@@ -452,9 +452,9 @@ func followAndRestore(k *kubelet) {
 	// Only the mirror is left.
 	gateway[0].second.Kill()
 	k.do("helm $n uninstall hapax; kubectl $n delete pvc --all")
-	k.do(helmInstall + values + ",backup.restore=mirror")
+	k.do(helmInstall + values + ",backup.restore=mirror,backup.resume=true")
 	gateway = k.awaitReady(gatewayPods, 1, gateway...)
-	k.do(helmUpgrade + " --set backup.restore=")
+	k.do(helmUpgrade + " --set backup.restore=,backup.resume=false")
 	payAfterAGeneration(k.awaitReady(gatewayPods, 1, gateway...)[0], "first")
 	harness.WantEqual(k.t, 1, service.RunsOf("first"))
 }
@@ -495,5 +495,6 @@ func backUpAndRestore(k *kubelet) {
 	k.until("nothing was restored", func() bool { return k.pods["hapax-0"] != nil && k.pods["hapax-0"].runs() })
 	k.do(helmUpgrade + " --set backup.restore=; kubectl $n rollout status statefulset hapax")
 	k.awaitReply("hapax-2", "6380", "kept", "GET", "b")
+	k.awaitReply("hapax-2", "6380", "in quarantine", "ONCE", "new", "60000")
 	k.backUp("third")
 }

@@ -97,6 +97,11 @@ tests:
     promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxDirectoryGone"}', value: 1}]}]
   - interval: 1m
     input_series:
+      - {series: 'hapax_quarantined', values: '1x30 0x30'}
+      - {series: 'hapax_errors_total{code="MISCONF"}', values: '0+1x30 30x30'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxQuarantined"}', value: 1}]}]
+  - interval: 1m
+    input_series:
       - {series: 'hapax_errors_total{code="OOM"}', values: '0+1x60'}
     promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxRefusesWrites"}', value: 1}]}]
   - interval: 1m

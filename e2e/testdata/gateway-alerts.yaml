@@ -122,6 +122,13 @@ tests:
     promql_expr_test:
       - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="HapaxGatewayStoreDirectoryGone"}', value: 1}]}
       - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="HapaxGatewayStoreDirectoryGone"}', value: 1}]}
+  - name: the store is in quarantine
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_quarantined{job="g"}', values: '1x5 0x5'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="HapaxGatewayStoreQuarantined"}', value: 1}]}
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
   - name: the store warns of its memory and its disk
     interval: 1m
     input_series:

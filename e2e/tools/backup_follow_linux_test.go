@@ -87,7 +87,7 @@ func startTimedLoad(t *testing.T, s *harness.Server, clients int, period time.Du
 // firstLost restores a backup. It returns when the first operation was acknowledged that the backup lacks, or end.
 func (l *timedLoad) firstLost(t *testing.T, backups string, end time.Time) time.Time {
 	dir := t.TempDir()
-	harness.MustRun(t, "restore", backups, "--dir", dir)
+	harness.MustRun(t, "restore", backups, "--dir", dir, "--resume")
 	harness.MustRun(t, "check", dir)
 	s := harness.Start(t, dir)
 	defer s.Kill()

@@ -106,6 +106,7 @@ type TrafficStats struct {
 type StoreStats struct {
 	Databases, Shards int
 	Keyspace          []KeyspaceStat
+	Quarantined       bool
 }
 
 // MemoryStats describes the memory of the store.

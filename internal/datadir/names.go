@@ -37,7 +37,7 @@ const (
 	BackupHistoryName = "BACKUP-HISTORY"
 	// BackupTailName has the time up to which backup --follow has copied the log, in Unix milliseconds. No start depends on it.
 	BackupTailName = "BACKUP-TAIL"
-	// RestoredName says that the store comes from a backup or an RDB file. Only the first start as a node depends on it.
+	// RestoredName says that the store comes from a backup or an RDB file. The first start, and the first as a node, depend on it.
 	RestoredName = "RESTORED"
 	// PurgedName has the time up to which the files are purged, in Unix milliseconds. No start depends on it.
 	PurgedName = "PURGED"

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/alarm"
+	"github.com/hapaxkv/hapax/internal/base/quarantine"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -109,6 +110,8 @@ func (m *Machine) Move(slots slotmap.Range, to slotmap.ID, by shard.Witness) com
 			l.finish(o, 0, refused("The cluster has no other group %v", to))
 		case l.store.Ownership().Doubted:
 			l.finish(o, 0, failed("This group was restored and waits for the others, or was forgotten"))
+		case l.store.Quarantined():
+			l.finish(o, 0, refused("This group is in quarantine after a restore, so its slots stay. %s", quarantine.Advice))
 		case l.source != nil || s.Given != nil || s.Import != nil:
 			l.finish(o, 0, failed("This group takes part in another move"))
 		case !s.Runs.At(slots.First).Held:

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/quarantine"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/slotmap"
@@ -89,6 +90,8 @@ func (l *leader) beginImport(m *message) {
 		abort(true, vfs.ErrGone.Error())
 	case s.Restored:
 		abort(false, "it was restored, and waits for the other groups")
+	case l.store.Quarantined():
+		abort(true, "it is in quarantine after a restore. "+quarantine.Advice)
 	case s.Import != nil || s.Given != nil || l.source != nil:
 		abort(false, "it takes part in another move")
 	case move.Epoch <= s.Runs.Within(move.Slots).Epoch():

@@ -34,20 +34,15 @@ func markUnlogged(cfg *config.Config, log *logger) (end func()) {
 	return func() { _ = lock.Close() }
 }
 
-// announceRestore warns at the first start on a restored store, and notes that start.
-func announceRestore(dir string, r datadir.Restored, log *logger) {
-	if r == datadir.ReadRestored(vfs.ReadOnly(), dir) {
+// announceRestore warns at the first start on a restored store, and notes that start. before is the note as it was before
+// the recovery, which notes the start itself if it begins a quarantine.
+func announceRestore(dir string, before datadir.Restored, nowMilli int64, log *logger) {
+	if before.UpToMilli == 0 || before.StartedMilli != 0 {
 		return
 	}
-	log.warning("This store was restored from a backup, and %s", backup.LossAfter(r.UpToMilli))
-	_ = r.Write(vfs.OS(), dir) // otherwise the next start warns again
-}
-
-// restoreOf returns the note of a restore as it is after a start at this time. It is zero for other stores.
-func restoreOf(dir string, nowMilli int64) datadir.Restored {
-	r := datadir.ReadRestored(vfs.ReadOnly(), dir)
-	if r.UpToMilli != 0 && r.StartedMilli == 0 {
-		r.StartedMilli = nowMilli
+	log.warning("This store was restored from a backup, and %s", backup.LossAfter(before.UpToMilli))
+	if r := datadir.ReadRestored(vfs.ReadOnly(), dir); r == before {
+		r.StartedMilli, r.Resume = nowMilli, false
+		_ = r.Write(vfs.OS(), dir) // otherwise the next start warns again
 	}
-	return r
 }

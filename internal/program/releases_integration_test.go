@@ -32,7 +32,7 @@ func backUpFrozen(t *testing.T, kind string, f releases.Frozen) {
 	dest, fresh := t.TempDir(), t.TempDir()
 	succeeds(t, "backup", dir, dest)
 	succeeds(t, "check", dest)
-	succeeds(t, "restore", dest, "--dir", fresh)
+	succeeds(t, "restore", dest, "--dir", fresh, "--resume")
 	succeeds(t, "check", fresh)
 	r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", fresh, "--dedup-grace-period", briefGraceMilli)
 	r.await("Ready to accept connections")

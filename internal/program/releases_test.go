@@ -104,7 +104,7 @@ func TestBackupOfARelease(t *testing.T) {
 	t.Parallel()
 	releases.Each(t, "server", func(t *testing.T, f releases.Frozen) {
 		restored := filepath.Join(f.Dir, "restored")
-		succeeds(t, "restore", snapshots(t, filepath.Join(f.Dir, "data"))[0], "--dir", restored)
+		succeeds(t, "restore", snapshots(t, filepath.Join(f.Dir, "data"))[0], "--dir", restored, "--resume")
 		r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", restored, "--dedup-grace-period", briefGraceMilli)
 		r.await("Ready to accept connections")
 		askFirstPart(t, f, rdb)
@@ -137,7 +137,7 @@ func TestBackupDirectoryOfARelease(t *testing.T) {
 				succeeds(t, "restore", backups, "--dir", newest)
 				require.Contains(t, succeeds(t, "backup", newest, backups), "generation 3")
 				succeeds(t, "check", backups)
-				succeeds(t, "restore", backups, "--dir", restored, "--generation", generation)
+				succeeds(t, "restore", backups, "--dir", restored, "--generation", generation, "--resume")
 				r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", restored, "--dedup-grace-period", "0")
 				r.await("Ready to accept connections")
 				if generation == "1" {

@@ -21,6 +21,7 @@ func (a around) Stats(nowMilli int64) *command.Stats {
 	st.Process = s.processStats(nowMilli, t, m.MappedBytes)
 	st.Transport = s.transportStats()
 	st.Store = s.storeStats()
+	st.Store.Quarantined = s.eng.Store.Quarantined()
 	st.Memory = s.memoryStats(t, &m)
 	st.Fill = s.fillStats(t)
 	st.Records = s.recordStats(nowMilli, &m)

@@ -142,7 +142,7 @@ func (w *Walk) Next(limitBytes int, emit func(db int, key []byte, v Value)) (p P
 	}
 	p.LSN = w.lastLSN()
 	if w.at == 0 {
-		w.Libraries, w.Slots = w.store.libraries.All(), w.store.Ownership().record()
+		w.Libraries, w.Slots = w.store.libraries.saved(), w.store.Ownership().record()
 	}
 	w.open(sh)
 	p.End = w.gather(sh, max(limitBytes, 1))

@@ -117,6 +117,7 @@ backup:
   generation: 0 # to restore. 0 is the newest
   until: "" # the restore leaves out the writes from this time on, such as "2027-01-15T08:00:10.250Z"
   keepOperations: false # with until: keep the records of later operations, so that they do not run again
+  resume: false # with restore: let operations begin without hapax ops resume, because none ran after the backup
   env: []
   resources: {}
   podLabels: {}

@@ -174,6 +174,10 @@ func (f *findings) cluster(s sample, nodes []node) {
 }
 
 func (f *findings) restore(s sample) {
+	if s.Disk.Quarantined.Value == 1 {
+		f.add(bad, "The store is in quarantine after a restore, so no operation begins.",
+			"Complete the operations since the backup with `hapax ops resolve-many --create`, and then run `hapax ops resume`.")
+	}
 	if upToMilli := s.Disk.RestoredUpToMilli; upToMilli > 0 {
 		f.add(warn, "The store was restored from a backup, with the data up to "+time.UnixMilli(upToMilli).UTC().Format(time.DateTime)+" UTC.",
 			"Later operations can run again, and later events of an inbox are lost. Compare that time with your own records. This notice stays for a day.")

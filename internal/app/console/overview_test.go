@@ -102,6 +102,7 @@ func TestHealth(t *testing.T) {
 		{"2 result files are damaged", "", "result_files_damaged:2 snapshot_failures:1 dedup_unknown_claims:1"},
 		{"snapshot has failed", "", "snapshot_failures:1"},
 		{"restored from a backup, with the data up to 2027-01-15 08:00:00 UTC", "", "restored_up_to_msec:1800000000000"},
+		{"in quarantine after a restore", "", "quarantined:1 restored_up_to_msec:1800000000000"},
 		{"keeps no log", "", "log_enabled:0"},
 		{"All is well", "", "backup_age_sec:12 backup_continuous:1"},
 		{"The continuous backup is 24 h behind", "", "backup_age_sec:86400 backup_continuous:1"},

@@ -78,6 +78,7 @@ func (d *Disk) merge(other Disk) {
 	d.NoLog = d.NoLog || other.NoLog
 	d.SnapshotFailed = d.SnapshotFailed || other.SnapshotFailed
 	d.AuditFailed = d.AuditFailed || other.AuditFailed
+	d.Quarantined = d.Quarantined.max(other.Quarantined)
 	d.RestoredUpToMilli = max(d.RestoredUpToMilli, other.RestoredUpToMilli)
 }
 

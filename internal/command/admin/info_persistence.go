@@ -109,6 +109,7 @@ func infoSnapshot(w *infoWriter, s *command.Stats) {
 	if n.Restored.Recent(s.T) {
 		w.num("restored_up_to_msec", n.Restored.UpToMilli)
 	}
+	w.flag("quarantined", s.Store.Quarantined)
 	w.num("results_on_disk", n.Results.Records)
 	w.num("results_on_disk_bytes", n.Results.RecordBytes)
 	w.flag("results_moving", n.Results.Moving)

@@ -3,6 +3,7 @@ package scripting
 import (
 	"cmp"
 
+	"github.com/hapaxkv/hapax/internal/base/quarantine"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/lua/functions"
 	"github.com/hapaxkv/hapax/internal/snapshot/rdb"
@@ -82,12 +83,16 @@ func restoreLibraries(c *command.Ctx) error {
 }
 
 func deleteLibrary(c *command.Ctx) error {
-	l := c.Tx.Libraries().Named(string(c.Args[2]))
-	if l == nil {
+	name := string(c.Args[2])
+	switch {
+	case c.Tx.Libraries().Named(name) != nil:
+		c.Tx.DeleteLibrary(name)
+		c.Scripts.PruneLibraries()
+	case name == quarantine.Marker && c.Tx.Quarantined():
+		c.Tx.SetQuarantined(false)
+	default:
 		return command.Error("ERR Library not found")
 	}
-	c.Tx.DeleteLibrary(l.Name)
-	c.Scripts.PruneLibraries()
 	return c.Say("OK")
 }
 

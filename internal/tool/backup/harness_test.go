@@ -52,12 +52,17 @@ func asNode(o *engine.Options) {
 	}
 }
 
-func tryStart(t *testing.T, fs *vfstest.Mem, settings ...func(*engine.Options)) (s *server, err error) {
-	s = &server{t: t, fs: fs, clock: clock.NewManual(startMilli), paid: map[string]string{}}
-	o := engine.Options{FS: fs, Dir: dataDir, Log: true, Shards: 2, Databases: 4, SegmentBytes: 16 << 10, Clock: clock.New(s.clock, nil), Inline: true}
+func optionsOn(fs vfs.FS, settings ...func(*engine.Options)) engine.Options {
+	o := engine.Options{FS: fs, Dir: dataDir, Log: true, Shards: 2, Databases: 4, SegmentBytes: 16 << 10, Clock: clock.New(clock.NewManual(startMilli), nil), Inline: true}
 	for _, set := range settings {
 		set(&o)
 	}
+	return o
+}
+
+func tryStart(t *testing.T, fs *vfstest.Mem, settings ...func(*engine.Options)) (s *server, err error) {
+	s = &server{t: t, fs: fs, clock: clock.NewManual(startMilli), paid: map[string]string{}}
+	o := optionsOn(fs, append([]func(*engine.Options){func(o *engine.Options) { o.Clock = clock.New(s.clock, nil) }}, settings...)...)
 	s.Engine, err = engine.Open(o)
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func TestBackupOfARunningServer(t *testing.T) {
 	require.Len(t, report.Generations, 3)
 	for want, flags := range map[string][]string{"pending": nil, "acquired": {"--generation", "1"}} {
 		fresh := filepath.Join(t.TempDir(), "new")
-		succeeds(t, append([]string{"restore", dest, "--dir", fresh}, flags...)...)
+		succeeds(t, append([]string{"restore", dest, "--dir", fresh, "--resume"}, flags...)...)
 		r := onDisk(t, fresh, "--audit-file", filepath.Join(t.TempDir(), "audit.jsonl"))
 		require.Equal(t, want, r.dial().do("IDEM", "order:2", "BEGIN", "digest", "other", "600000"))
 		r.Stop()

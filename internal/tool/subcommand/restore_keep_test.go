@@ -58,7 +58,7 @@ func restoreKeeping(t *testing.T, dest string) (dir, out string) {
 	t.Helper()
 	dir = t.TempDir()
 	until := strings.Fields(succeeds(t, "dump", dest, "--key", "the mistake", "--op", "put"))[1]
-	out = succeeds(t, "restore", dest, "--dir", dir, "--until", until, "--keep-operations")
+	out = succeeds(t, "restore", dest, "--dir", dir, "--until", until, "--keep-operations", "--resume")
 	succeeds(t, "check", dir)
 	return dir, out
 }
@@ -289,7 +289,7 @@ func (c client) nextSecond() {
 	c.nextMilli()
 }
 
-var repairTimes = regexp.MustCompile(`\ncheck your ledger since: (\S+)\nresend webhooks since: +(\S+)\nthe store has the operations up to (\S+),.*\n$`)
+var repairTimes = regexp.MustCompile(`\ncheck your ledger since: (\S+)\nresend webhooks since: +(\S+)\nthe store has the operations up to (\S+),.*\n(?:the store starts in quarantine.*\n)?$`)
 
 func TestRestoreNamesTheTimesForTheLedgerAndForWebhooks(t *testing.T) {
 	t.Parallel()

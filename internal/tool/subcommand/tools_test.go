@@ -208,7 +208,7 @@ func TestBackupAndRestore(t *testing.T) {
 	code, stdout, stderr := run(t, "restore", backup, "--dir", fresh)
 	require.Zero(t, code, stderr)
 	require.Contains(t, stdout, fresh+": restored 2 keys as of record 2 from "+backup+"\ncheck your ledger since: 20")
-	require.Regexp(t, `\nthe store has the data up to 20\S+ If the old store accepted writes after this file was saved, those operations can run again.*\n$`, stdout)
+	require.Regexp(t, `\nthe store has the data up to 20\S+ If the old store accepted writes after this file was saved, those operations can run again.*\nthe store starts in quarantine.*\n$`, stdout)
 	r := onDisk(t, fresh)
 	require.Equal(t, "pending", r.dial().do("IDEM", "order:1", "BEGIN", "digest", "other", "600000"))
 	r.Stop()

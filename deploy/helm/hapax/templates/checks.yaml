@@ -20,6 +20,9 @@
 {{- if and (or (gt $groups 1) .Values.server.clusterEnabled) (ne (int .Values.server.nodes) 3) }}
   {{- fail "server.groups and server.clusterEnabled need store: server and server.nodes: 3. A standalone server cannot be one of several groups" }}
 {{- end }}
+{{- if and $backup.resume (not $backup.restore) }}
+  {{- fail "backup.resume is only for one restore: a later one would let lost operations run again. Set backup.resume: false" }}
+{{- end }}
 {{- if gt $groups 1 }}
   {{- if not .Values.server.clusterEnabled }}
     {{- fail "Clients of Sentinel and of the leader's Service can use only one group. Set server.clusterEnabled: true, and give your programs cluster clients" }}

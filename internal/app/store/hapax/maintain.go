@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/base/quarantine"
 )
 
 // Maintain only warns, because a server removes its expired records.
@@ -51,6 +52,9 @@ func warningsOf(ctx context.Context, name string, node redis.Cmdable, info info)
 	if upToMilli, err := strconv.ParseInt(info["restored_up_to_msec"], 10, 64); err == nil {
 		warnings = append(warnings, name+" was restored from a backup, and has the data up to "+time.UnixMilli(upToMilli).UTC().Format(time.RFC3339)+
 			". Later operations can run again, and later events of an inbox are lost")
+	}
+	if info["quarantined"] == "1" {
+		warnings = append(warnings, name+" is in quarantine after a restore, so new operations get 503, and deliveries wait. "+quarantine.Advice)
 	}
 	if info.memory().Evicts && node.ConfigGet(ctx, "idem-evict").Val()["idem-evict"] == "yes" {
 		warnings = append(warnings, name+" has idem-evict yes. When its memory is full it evicts records, and a retry then runs again. Set idem-evict no")

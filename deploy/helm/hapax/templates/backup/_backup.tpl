@@ -121,7 +121,7 @@ the init containers, a backup that refuses the store could keep the store from s
 {{ end -}}
 - name: restore
   {{- include "hapax.container" . | nindent 2 }}
-  args: [restore, /backup, --dir, /data{{ with $backup.generation }}, --generation, "{{ int . }}"{{ end }}{{ with $backup.until }}, --until, {{ quote . }}{{ if $backup.keepOperations }}, --keep-operations{{ end }}{{ end }}]
+  args: [restore, /backup, --dir, /data{{ with $backup.generation }}, --generation, "{{ int . }}"{{ end }}{{ with $backup.until }}, --until, {{ quote . }}{{ if $backup.keepOperations }}, --keep-operations{{ end }}{{ end }}{{ if $backup.resume }}, --resume{{ end }}]
   {{- include "hapax.backupContainer" (list . list) | nindent 2 }}
 {{- end }}
 
