@@ -130,9 +130,13 @@ func (s *site) restore(cases ...string) {
 		"# On each other machine":          s.machines[1:],
 		"# On each machine with a gateway": s.machines[:1],
 	}
-	page, until := restorePage(s.t), ""
+	page, until, connect := restorePage(s.t), "", ""
 	if len(s.machines) > 1 {
-		cases = append(cases, "In a cluster")
+		cases = append(cases, "In a cluster") // the step that has made the cluster has connected too
+	} else {
+		const url = "rediss://operator@10.0.0.1:6379?ca=secrets/tls.crt"
+		harness.WantText(s.t, "the step Connect", string(harness.Read(s.t, "../docs/operating/stuck.md")), url)
+		connect = "export HAPAX_STORE='" + url + "' HAPAX_STORE_PASSWORD=$(cat secrets/operator)\n"
 	}
 	for _, title := range cases {
 		harness.WantText(s.t, "the runbook", page, "### "+title+"\n")
@@ -156,7 +160,7 @@ func (s *site) restore(cases ...string) {
 			}
 			for _, m := range places[where] {
 				variables := fmt.Sprintf("UNTIL=%s OLD=%s ", until, strings.TrimPrefix(strings.Join(m.oldDirectories(), ""), m.root))
-				output := s.runBlock(m, page, variables+runbookVariables(s.t, "a server"), script)
+				output := s.runBlock(m, page, connect+variables+runbookVariables(s.t, "a server"), script)
 				if strings.Contains(script, " dump ") {
 					until = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`).FindString(output)
 				}
