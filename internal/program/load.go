@@ -72,6 +72,9 @@ func (p *process) checkConfig() int {
 		printProblems(p.stderr, err)
 		return exitFailure
 	}
+	for _, note := range cfg.Notes {
+		fmt.Fprintf(p.stdout, "note: %s\n", note)
+	}
 	for _, w := range slices.Concat(cfg.Warnings, users.warnings, advice(cfg), memoryAdvice(cfg, p.memoryLimit)) {
 		fmt.Fprintf(p.stdout, "warning: %s\n", w)
 	}

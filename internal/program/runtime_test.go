@@ -98,7 +98,7 @@ func TestRecordSettings(t *testing.T) {
 func TestConfigRewrite(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "real.conf")
-	require.NoError(t, os.WriteFile(file, []byte("# mine\ntimeout 500\nappendonly no\n"), 0o640))
+	require.NoError(t, os.WriteFile(file, []byte("# mine\ntimeout 500\nappendonly no\nallow-write-loss yes\n"), 0o640))
 	link := filepath.Join(dir, "link.conf")
 	require.NoError(t, os.Symlink("real.conf", link))
 	r := serve(t, nil, link)

@@ -132,7 +132,7 @@ func TestCheckpointRules(t *testing.T) {
 	require.EqualValues(t, 100, rules.LogGrowthPercent)
 }
 
-// An operator uses the stock file of Redis, which has no save line and appendonly no.
+// An operator uses the stock file of Redis, which has no save line and appendonly no, and insists on that.
 // Completed operations stay completed after a restart.
 func TestStockFileKeepsWhatWasCompleted(t *testing.T) {
 	stock, err := os.ReadFile("../../internal/server/config/testdata/stock.conf")
@@ -150,7 +150,7 @@ func TestStockFileKeepsWhatWasCompleted(t *testing.T) {
 			data := filepath.Join(dir, name)
 			start := func() *running {
 				port := testserver.FreePort(t)
-				r := begin(t, nil, "", file, "--port", port, "--dir", data, "--pidfile", "")
+				r := begin(t, nil, "", file, "--port", port, "--dir", data, "--pidfile", "", "--allow-write-loss", "yes")
 				r.addr = "127.0.0.1:" + port
 				r.await("Ready to accept connections")
 				return r

@@ -16,6 +16,7 @@ func FuzzFile(f *testing.F) {
 		"maxmemory 2gb\nmaxmemory-clients 5%\nunixsocketperm 700\n",
 		"client-output-buffer-limit normal 1mb 2k 3 replica 0 0 0\n",
 		"rename-command GET \"\"\nuser default on nopass ~* +@all\n",
+		"appendonly no\nappendfsync everysec\nsave \"\"\n",
 		"include /etc/hapax/a.conf\n",
 		"include none*.conf\nnotify-keyspace-events KEA\nlatency-tracking-info-percentiles 50 99.9\n",
 		"dir 'it\\'s'\nlogfile \"unbalanced\n",

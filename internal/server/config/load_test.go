@@ -341,9 +341,9 @@ func TestWarnings(t *testing.T) {
 	require.Contains(t, warnings, "the server stays in the foreground")
 	require.NotContains(t, warnings, "port (a.conf:3)")
 
-	c, err = world{}.load("--tls-auth-clients-user", "CN", "--tls-replication", "yes", "--cluster-nodes", "a:1", "--replica-priority", "0")
+	c, err = world{}.load("--tls-auth-clients-user", "CN", "--replica-priority", "0")
 	require.NoError(t, err)
-	for _, want := range []string{"a certificate logs nobody in", "without encryption", "can become the leader"} {
+	for _, want := range []string{"a certificate logs nobody in", "can become the leader"} {
 		require.Contains(t, strings.Join(c.Warnings, "\n"), want)
 	}
 
@@ -456,4 +456,13 @@ func TestQuotesWithinAValue(t *testing.T) {
 		require.Empty(t, c.Text("save"))
 		require.Empty(t, c.Text("logfile"))
 	}
+}
+
+func TestTLSReplicationNeedsTLSCluster(t *testing.T) {
+	_, err := world{}.load("--tls-replication", "yes", "--cluster-nodes", "a:1")
+	require.ErrorContains(t, err, "--tls-replication: tls-replication yes has no effect, so the nodes would send each other the data without encryption")
+	_, err = world{}.load("--tls-replication", "yes", "--cluster-nodes", "a:1", "--tls-cluster", "yes")
+	require.NoError(t, err)
+	_, err = world{}.load("--tls-replication", "yes")
+	require.NoError(t, err, "a standalone server sends no data to others")
 }

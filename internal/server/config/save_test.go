@@ -8,6 +8,8 @@ import (
 
 const redisSave = "3600 1 300 100 60 10000"
 
+const noLog = "appendonly no\nallow-write-loss yes\n"
+
 // If save is not set, it has the default of Redis without a log, and no rules with a log.
 // If it is set, its value counts.
 func TestSaveThatWasNeverSet(t *testing.T) {
@@ -17,14 +19,14 @@ func TestSaveThatWasNeverSet(t *testing.T) {
 		want       string
 	}{
 		{"defaults", "", nil, nil, ""},
-		{"no log", "appendonly no\n", nil, nil, redisSave},
+		{"no log", noLog, nil, nil, redisSave},
 		{"no log, by a flag", "", nil, []string{"--appendonly", "no"}, redisSave},
 		{"no log, by a variable", "", []string{"HAPAX_APPENDONLY=no"}, nil, redisSave},
 		{"a log after all", "appendonly no\n", nil, []string{"--appendonly", "yes"}, ""},
-		{"an empty variable", "appendonly no\n", []string{"HAPAX_SAVE="}, nil, redisSave},
+		{"an empty variable", noLog, []string{"HAPAX_SAVE="}, nil, redisSave},
 		{"nothing", "appendonly no\nsave \"\"\n", nil, nil, ""},
 		{"nothing, by a flag", "appendonly no\n", nil, []string{"--save", ""}, ""},
-		{"rules and no log", "appendonly no\nsave 60 1\n", nil, nil, "60 1"},
+		{"rules and no log", noLog + "save 60 1\n", nil, nil, "60 1"},
 		{"rules and a log", "save 60 1\n", nil, nil, "60 1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -44,7 +46,7 @@ func TestSaveThatWasNeverSet(t *testing.T) {
 }
 
 func TestRewriteOfSave(t *testing.T) {
-	const file = "appendonly no\n"
+	const file = noLog + "appendfsync always\n"
 	c, err := world{files: map[string]string{"/etc/hapax/a.conf": file}}.load("a.conf")
 	require.NoError(t, err)
 	require.Equal(t, file, string(c.Rewrite([]byte(file), nil)), "a value that was never set is not written")

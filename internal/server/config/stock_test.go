@@ -77,8 +77,8 @@ commandlog-large-reply-max-len 128
 			got, err := world{files: map[string]string{"/etc/hapax/a.conf": string(common) + c.more}}.load("a.conf")
 			require.NoError(t, err)
 			require.Equal(t, c.warnings, got.Warnings)
-			require.Equal(t, redisSave, got.Text("save"))
-			require.Equal(t, "everysec", got.Text("appendfsync"))
+			require.Empty(t, got.Text("save"))
+			require.Equal(t, "yes always", durability(got))
 		})
 	}
 }
