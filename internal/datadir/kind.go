@@ -213,34 +213,3 @@ func describeStray(fsys vfs.FS, dir, name string) (what, do string) {
 	}
 	return "", ""
 }
-
-// WasBackedUp tells whether dir has the notes of a backup. In a directory without a store, they show that it has had one.
-func WasBackedUp(fsys vfs.FS, dir string) bool { return head(fsys, path.Join(dir, BackupName)) != "" }
-
-// Overlooked is for a start that has found no keys in dir. It describes data of Hapax that the user may have meant, or
-// returns "". That is no reason to refuse: a store may be empty beside its backups, and a working directory may hold the
-// stores of other servers.
-func Overlooked(fsys vfs.FS, dir string) string {
-	if isBackup(fsys, dir) {
-		return "it is also a backup directory. To use its data, move " + GenerationsDir + " and " + BackupFilesDir +
-			" to a new directory BACKUP, " + restoreAdvice("BACKUP")
-	}
-	isOwn := func(name string) bool { // also damaged and unfinished ones
-		_, _, numbered := ParseSnapshotName(path.Base(name))
-		return numbered && path.Dir(name) == SnapshotDir
-	}
-	if what, do := findStray(fsys, dir, isOwn); what != "" {
-		return what + ". To use its data, " + do
-	}
-	names, _ := fsys.List(dir) // this is only a hint
-	for _, name := range slices.DeleteFunc(names, Reserved) {
-		inner := path.Join(dir, name)
-		if m, _ := ReadManifest(fsys, inner); m != nil {
-			return inner + " is a data directory. To use its data, name that directory"
-		}
-		if isBackup(fsys, inner) {
-			return inner + " is a backup directory. To use its data, " + restoreAdvice(inner)
-		}
-	}
-	return ""
-}

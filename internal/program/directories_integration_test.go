@@ -111,9 +111,9 @@ var directories = []struct {
 		}
 		require.NoError(d.t, syscall.Mkfifo(d.path("pipe"), 0o600))
 	}},
-	{name: "only the notes of a backup are left", change: written(datadir.BackupName, "notes"), loads: "nothing", warning: "there was one before"},
-	{name: "store in a subdirectory", change: func(d dataDir) { d.copyAll("young", ".", "data") }, loads: "nothing", warning: "data is a data directory"},
-	{name: "backup in a subdirectory", change: func(d dataDir) { d.copyAll("backup", ".", "b") }, loads: "nothing", warning: "b is a backup directory"},
+	{name: "only the notes of a backup are left", change: written(datadir.BackupName, "notes"), refusal: "there was one before"},
+	{name: "store in a subdirectory", change: func(d dataDir) { d.copyAll("young", ".", "data") }, refusal: "data is a data directory"},
+	{name: "backup in a subdirectory", change: func(d dataDir) { d.copyAll("backup", ".", "b") }, refusal: "b is a backup directory"},
 	{name: "backups beside a store", from: "young", loads: "1", change: func(d dataDir) {
 		placed("monday.hsnap")(d)
 		d.copyAll("backup", "files", "files")

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // filesOfRedis creates a directory as a Redis or Valkey server leaves it.
@@ -26,8 +28,8 @@ const (
 	logOfRedis  = "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"
 )
 
-// A server started on a directory of Redis warns that its keys are not loaded, until the
-// directory has a Hapax store.
+// A server started on a directory of Redis refuses to begin a store there. Without a log it
+// only warns, and an existing store starts.
 func TestDirectoryOfRedis(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -47,7 +49,13 @@ func TestDirectoryOfRedis(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := filesOfRedis(t, c.files)
 			const warning = " has files of Redis or Valkey: "
-			first := onDisk(t, dir, c.args...)
+			if c.want != "" {
+				code, stdout, stderr := run(t, nil, append(c.args, "--port", testserver.FreePort(t), "--dir", dir)...)
+				require.Equal(t, exitFailure, code)
+				require.Contains(t, stdout+stderr, dir+warning+c.want+". The server does not read them, and would start empty. To copy")
+			}
+			first := onDisk(t, dir, append(c.args, "--appendonly", "no", "--save", "60 1")...)
+			require.Equal(t, "+OK", first.dial().do("SAVE"))
 			require.Zero(t, first.stop())
 			if c.want == "" {
 				require.NotContains(t, first.stdout.String(), warning)
