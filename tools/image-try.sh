@@ -65,6 +65,7 @@ expect acquired inside redis-cli -p "$port" idem order:42 begin digest attempt 6
 expect order:42 inside hapax ops list --store "127.0.0.1:$port"
 expect 104857600 redis-cli -p "$port" config get maxmemory
 expect /data redis-cli -p "$port" config get dir
+expect yes redis-cli -p "$port" config get protected-mode
 expect PONG "${b[@]}" run --isolation chroot --env HAPAX_PORT="$port" "$container" -- /hapax-server --healthcheck
 pid=$(redis-cli -p "$port" info server | tr -d '\r' | sed -n 's/^process_id://p')
 expect 65532 awk '/^Uid:/{print $2}' "/proc/$pid/status"

@@ -123,3 +123,17 @@ func TestComposeDownStopsEveryService(t *testing.T) {
 		require.Empty(t, service.Profiles, name)
 	}
 }
+
+// An empty secret must not open the server to the network. A command without a password turns protected mode off
+// itself, and then publishes on loopback.
+func TestTheImageKeepsProtectedMode(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile("../../" + name)
+		require.NoError(t, err)
+		return string(text)
+	}
+	require.NotRegexp(t, `(?m)^[^#\n]*HAPAX_PROTECTED_MODE`, read("Dockerfile"))
+	for _, page := range []string{"README.md", "docs/operating/install.md"} {
+		require.Regexp(t, `(?m)^docker run .* -p 127\.0\.0\.1:6379:6379 -e HAPAX_PROTECTED_MODE=no `, read(page))
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -73,7 +74,9 @@ func TestCompose(t *testing.T) {
 	}
 	readYAML(t, "compose.yaml", &compose)
 	server := compose.Services["hapax"].Command
-	accepts(t, nil, server...)
+	protected := []string{"--protected-mode", "yes"} // otherwise the servers warn that they have no password
+	accepts(t, nil, slices.Concat(server, protected)...)
+	require.Equal(t, "no", argument(t, server, "--protected-mode"), "other containers have no password")
 	builders := map[string]string{}
 	for name, service := range compose.Services {
 		if service.Build != nil {
@@ -93,8 +96,9 @@ func TestCompose(t *testing.T) {
 	for _, name := range []string{"node1", "node2", "node3"} {
 		node := compose.Services[name]
 		port := node.Environment["HAPAX_PORT"]
-		accepts(t, []string{"HAPAX_PORT=" + port}, node.Command...)
+		accepts(t, []string{"HAPAX_PORT=" + port}, slices.Concat(node.Command, protected)...)
 		require.Contains(t, argument(t, node.Command, "--cluster-nodes"), name+":"+port)
+		require.Equal(t, "no", argument(t, node.Command, "--protected-mode"))
 		require.Len(t, node.Ports, 2)
 		require.Regexp(t, ":"+argument(t, node.Command, "--leader-port")+"$", node.Ports[0])
 		require.Equal(t, "127.0.0.1:"+port+":"+port, node.Ports[1])
