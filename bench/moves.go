@@ -37,12 +37,12 @@ func withFullGroup(o options, rows []row, run func(*moving) error, servers ...st
 		if !slices.Contains(servers, c.name) {
 			return nil, nil
 		}
-		source, err := startShard(c, nil)
+		source, target, err := startShards(c)
 		if err != nil {
 			return nil, err
 		}
 		defer source.stop()
-		m := &moving{options: o, source: source, all: source.payments(retention), results: make([][]figures, len(rows))}
+		m := &moving{options: o, source: source, target: target, all: source.payments(retention), results: make([][]figures, len(rows))}
 		if _, err := source.pay(m.all, wholeBatches(o.keys), 16); err != nil {
 			return nil, err
 		}
@@ -62,41 +62,54 @@ type shardOf struct {
 	bus string
 }
 
-// startShard runs a group of one node. It has all slots, unless it joins another one.
-func startShard(c contender, joins *shardOf) (*shardOf, error) {
-	port, err := freePort()
-	bus, busErr := freePort()
-	dir, dirErr := leftovers.tempDir()
-	if err := errors.Join(err, busErr, dirErr); err != nil {
+// startShards runs two groups of one node. The source has all slots. The target starts with it, because Hapax founds
+// a cluster only when all groups in cluster-join have answered.
+func startShards(c contender) (source, target *shardOf, err error) {
+	var ports [4]string
+	for i := range ports {
+		if ports[i], err = freePort(); err != nil {
+			return nil, nil, err
+		}
+	}
+	join := fmt.Sprintf("127.0.0.1:%s@%s,127.0.0.1:%s@%s", ports[0], ports[1], ports[2], ports[3])
+	if source, err = launchShard(c, ports[0], ports[1], join); err != nil {
+		return nil, nil, err
+	}
+	if target, err = launchShard(c, ports[2], ports[3], join); err != nil {
+		source.stop()
+		return nil, nil, err
+	}
+	source.others = []*process{target.process} // for its CPU, and to stop it
+	if err = source.foundWith(target); err != nil {
+		source.stop()
+	}
+	return source, target, err
+}
+
+func launchShard(c contender, port, bus, join string) (*shardOf, error) {
+	dir, err := leftovers.tempDir()
+	if err != nil {
 		return nil, err
 	}
 	args := append([]string{"--cluster-enabled", "yes", "--cluster-port", bus}, keeping...)
 	if c.isHapax() {
-		args = append(args, "--cluster-nodes", "127.0.0.1:"+port+"@"+bus)
-		if joins != nil {
-			args = append(args, "--cluster-join", joins.addr()+"@"+joins.bus)
-		}
+		args = append(args, "--cluster-nodes", "127.0.0.1:"+port+"@"+bus, "--cluster-join", join)
 	}
 	p, err := launch(c, dir, port, args...)
-	if err == nil {
-		err = p.ready()
-	}
-	switch {
-	case err != nil, c.isHapax():
-	case joins == nil:
-		err = p.mustAsk("+OK", "CLUSTER", "ADDSLOTSRANGE", "0", "16383")
-	default:
-		err = p.mustAsk("+OK", "CLUSTER", "MEET", "127.0.0.1", joins.port, joins.bus)
-	}
-	if err == nil {
-		err = p.await("cluster_state:ok", "CLUSTER", "INFO")
-	}
-	if err == nil && joins == nil {
-		err = p.loadScripts()
-	} else if err == nil {
-		err = joins.await("cluster_known_nodes:2", "CLUSTER", "INFO")
-	}
 	return &shardOf{p, bus}, err
+}
+
+// foundWith returns when both groups know each other, and s has all slots.
+func (s *shardOf) foundWith(target *shardOf) error {
+	err := errors.Join(s.ready(), target.ready())
+	if err == nil && !s.isHapax() {
+		err = errors.Join(s.mustAsk("+OK", "CLUSTER", "ADDSLOTSRANGE", "0", "16383"), target.mustAsk("+OK", "CLUSTER", "MEET", "127.0.0.1", s.port, s.bus))
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.await("cluster_known_nodes:2", "CLUSTER", "INFO"), s.await("cluster_state:ok", "CLUSTER", "INFO"),
+		target.await("cluster_state:ok", "CLUSTER", "INFO"), s.loadScripts())
 }
 
 // await sends a command until its reply has this text.
@@ -117,16 +130,8 @@ type moving struct {
 	results        [][]figures
 }
 
-func (m *moving) startTarget() (err error) {
-	if m.target, err = startShard(m.source.contender, m.source); err != nil {
-		return err
-	}
-	m.source.others = []*process{m.target.process} // for its CPU, and to stop it
-	return m.source.cacheFiles()
-}
-
 func (m *moving) atRest() error {
-	if err := m.startTarget(); err != nil {
+	if err := m.source.cacheFiles(); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -142,7 +147,7 @@ func (m *moving) underLoad() error {
 	}
 	sourceRest, err := m.source.settle(m.options)
 	if err == nil {
-		err = m.startTarget()
+		err = m.source.cacheFiles()
 	}
 	if err != nil {
 		return err

@@ -29,6 +29,8 @@ func TestClientsFollowTheSlots(t *testing.T) {
 	}
 	g := harness.NewGroups(t, []int{3})
 	first := g.All[0]
+	first.Want("+OK", "SET", "early", "1")
+	second := g.Expect(1)
 	f := &followers{t: t, longestMilli: map[string]int64{}}
 	defer f.end()
 	f.count(defaultClients(t, first.Addrs()))
@@ -41,7 +43,7 @@ func TestClientsFollowTheSlots(t *testing.T) {
 		g.AwaitAll()
 		checkWithCLI(t, []string{first.Leader().Next().String(), g.All[1].Leader().String()})
 	}
-	f.planned("a join", func() { g.Add(1) })
+	f.planned("a join", func() { g.Join(second) })
 	check()
 	f.planned("a move of one half", func() { g.Spread() })
 	check()

@@ -69,12 +69,13 @@ func TestJavaClientsOfSentinel(t *testing.T) {
 func TestJavaClientsOfACluster(t *testing.T) {
 	t.Parallel()
 	g := harness.NewGroups(t, []int{1})
+	g.All[0].Want("+OK", "SET", "early", "1")
+	second := g.Expect(3)
 	f := startJava(t, "slots", clientPorts(g.All[0])...)
 	f.planned("a join and a move of one half", func() {
-		g.Add(3)
+		g.Join(second)
 		g.Spread()
 	})
-	second := g.All[1]
 	f.planned("a move of the other half", func() { g.Move(0, 16383, second) })
 	f.planned("a failover", second.Leader().Next().Lead)
 	get := func(key string) string { return second.Ask("GET", key) }

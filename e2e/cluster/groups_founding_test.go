@@ -105,6 +105,7 @@ func TestForgetNoticesThatAnEmptiedGroupRuns(t *testing.T) {
 	first, second, key := g.All[0], g.All[1], harness.KeyIn(8192, 16383)
 	g.Spread().Want("+OK", "SET", key, "paid")
 	first.Nodes[0].Wipe()
+	first.DropJoin()
 	first.Launch().AwaitRefusal("expects a group of its cluster here")
 	tool, forget := (&harness.Groups{T: t, All: g.All[1:]}).Tool(), []string{"forget", first.Addrs()[0], "--lose-slots", "--yes"}
 	tool.Want(4, "is still running", forget...)

@@ -14,6 +14,7 @@ func TestJoinsThatAreRefused(t *testing.T) {
 	for cause, first := range map[string][]string{
 		"cluster-secret is not the same": {"--cluster-secret", "another one"},
 		"has leader-port":                {"--leader-port", testserver.FreePort(t)},
+		"has no cluster-join":            nil,
 		"has cluster-enabled no":         {"--cluster-enabled", "no"},
 	} {
 		t.Run(cause, func(t *testing.T) {
@@ -58,6 +59,11 @@ func TestTheToolsWarnOfAGroupWithoutClusterJoin(t *testing.T) {
 		wantWarnings(n, "status")
 		wantWarnings(n, "forget", second.ID(), "--dry-run")
 	}
+	wantAll(0)
+	first.DropJoin()
+	first.Kill()
+	first.Launch()
+	g.AwaitAll()
 	wantAll(1)
 
 	g.NameAll()

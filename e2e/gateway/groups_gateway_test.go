@@ -142,9 +142,9 @@ func (s *growingShop) scanWhileTheClusterGrows() {
 	if _, err := pipe.Exec(ctx); err != nil {
 		t.Fatal(err)
 	}
-	found := map[string]bool{}
+	found, second := map[string]bool{}, s.Expect(3)
 	meanwhile := map[int]func(){
-		100:  func() { s.Move(0, slotmap.Slots-1, s.Add(3)) }, // also the slot of the cursor
+		100:  func() { s.Move(0, slotmap.Slots-1, s.Join(second)) }, // also the slot of the cursor
 		1500: func() { s.All[1].Leader().Next().Lead() },
 		2600: func() { s.Move(0, half-1, s.All[0]) },
 	}

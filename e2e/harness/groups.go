@@ -32,7 +32,19 @@ func NewGroups(t *testing.T, sizes []int, args ...string) *Groups {
 	t.Helper()
 	g := &Groups{T: t, Clock: pace.New(t), Args: args}
 	for _, size := range sizes {
-		g.All = append(g.All, g.Place(size).Launch())
+		g.All = append(g.All, g.Place(size))
+	}
+	return g.Launch()
+}
+
+// Launch starts the groups in All as a new cluster, and returns when all know each other.
+func (g *Groups) Launch() *Groups {
+	g.T.Helper()
+	if len(g.All) > 1 {
+		g.All[0].name(g.All...)
+	}
+	for _, c := range g.All {
+		c.Launch()
 	}
 	g.AwaitAll()
 	return g
@@ -55,20 +67,47 @@ func (g *Groups) Place(size int, args ...string) *Cluster {
 
 // NameAll gives all groups a cluster-join that names them all, from their next launch on.
 func (g *Groups) NameAll() {
-	var lists []string
 	for _, c := range g.All {
-		lists = append(lists, c.list())
-	}
-	for _, c := range g.All {
-		c.Args = append(c.Args, "--cluster-join", strings.Join(lists, ","))
+		c.name(g.All...)
 	}
 }
+
+// name gives c a cluster-join with these groups, from its next launch on.
+func (c *Cluster) name(groups ...*Cluster) {
+	var lists []string
+	for _, named := range groups {
+		lists = append(lists, named.list())
+	}
+	c.Args = append(c.Args, "--cluster-join", strings.Join(lists, ","))
+}
+
+// DropJoin removes cluster-join, from the next launch on.
+func (c *Cluster) DropJoin() { c.name() }
 
 // Add starts a further group, and returns when all know it. It has no slots.
 func (g *Groups) Add(size int, args ...string) *Cluster {
 	g.T.Helper()
-	c := g.Place(size, args...).Launch()
-	g.All = append(g.All, c)
+	return g.Join(g.Expect(size, args...))
+}
+
+// Expect is the first half of Add. It restarts a lone group, which admits no other without cluster-join. That group then
+// serves only if it has keys.
+func (g *Groups) Expect(size int, args ...string) *Cluster {
+	g.T.Helper()
+	c := g.Place(size, args...)
+	if len(g.All) == 1 {
+		first := g.All[0]
+		first.name(first, c)
+		first.Kill()
+		first.Launch().AwaitAll()
+	}
+	return c
+}
+
+// Join is the second half of Add.
+func (g *Groups) Join(c *Cluster) *Cluster {
+	g.T.Helper()
+	g.All = append(g.All, c.Launch())
 	g.AwaitAll()
 	return c
 }

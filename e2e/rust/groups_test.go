@@ -83,10 +83,9 @@ func startGroups(t *testing.T, certs *harness.TLSServer) (g *harness.Groups, tls
 			certs.TlsPort = testserver.FreePort(t)
 			n.Args, tlsPort = certs.Flags(), cmp.Or(tlsPort, certs.TlsPort)
 		}
-		g.All = append(g.All, group.Launch())
+		g.All = append(g.All, group)
 	}
-	g.AwaitAll()
-	return g.Spread(), tlsPort
+	return g.Launch().Spread(), tlsPort
 }
 
 // runOnGroups gives each client only the address of the group that fails.

@@ -303,3 +303,17 @@ func TestDrillAtARealAddressServesNothing(t *testing.T) {
 	f.rest()
 	source.hasK()
 }
+
+func TestAGroupWithoutClusterJoinAdmitsNoOther(t *testing.T) {
+	f := newFleet(t, 1)
+	first, second := f.add(1, 0), f.add(1, 0)
+	first.foundWith = nil
+	f.until("the second group is refused", func() bool {
+		return second.server() != nil && strings.Contains(strings.Join(second.report().Problems, "\n"), "because it has no cluster-join")
+	})
+	require.Equal(t, "+OK\r\n", first.say("SET k v"))
+	second.servesNothing("Name all groups in its cluster-join")
+
+	nameAll(first, second)
+	f.until("the second group, which has kept asking, joins", func() bool { return second.committed != nil && second.committed.Joined() })
+}

@@ -51,6 +51,7 @@ type group struct {
 	id        slotmap.ID
 	consensus uint64
 	join      []string // cluster-join
+	foundWith []string // takes the place of a missing join until the cluster is founded, as if the operator then removed it
 	emptied   bool     // it has lost its data, and has not been restored
 	skewMilli int64
 	apartNano int64          // until then it reaches no other group
@@ -106,6 +107,9 @@ func (f *fleet) add(nodes int, skewMilli int64) *group {
 	}
 	g.found(nodes, vfstest.NewMem())
 	g.id = slotmap.ID(g.consensus)
+	if len(f.groups) == 1 {
+		f.groups[0].foundWith = append(slices.Clone(g.join), g.nodes[0].site.address)
+	}
 	f.groups = append(f.groups, g)
 	return g
 }
@@ -240,7 +244,14 @@ func (s *site) HearPasswords([]*acl.Digests) {}
 
 func (s *site) Join() slotmap.Join {
 	g := s.c.group
-	return slotmap.Join{Named: g.join, Seeds: slices.DeleteFunc(slices.Clone(g.join), func(bus string) bool { return strings.HasPrefix(bus, g.name) })}
+	if g.committed != nil && g.committed.Joined() {
+		g.foundWith = nil
+	}
+	join := g.join
+	if join == nil {
+		join = g.foundWith
+	}
+	return slotmap.Join{Named: join, Seeds: slices.DeleteFunc(slices.Clone(join), func(bus string) bool { return strings.HasPrefix(bus, g.name) })}
 }
 
 func (s *site) Post(bus string, text []byte) {
