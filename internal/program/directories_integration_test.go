@@ -288,7 +288,7 @@ func writeExamples(t *testing.T) map[string]string {
 		dataDir{t: t, dir: all[kind]}.fill(kind)
 	}
 	succeeds(t, "restore", filepath.Join(all["no log"], snapshot2), "--dir", all["restored"])
-	succeeds(t, "restore", filepath.Join(all["log"], snapshot2), "--dir", all["restored from a log"])
+	succeeds(t, "restore", filepath.Join(all["log"], snapshot2), "--dir", all["restored from a log"], "--resume")
 	succeeds(t, "backup", all["young"], all["backup"])
 	require.NoError(t, os.Remove(filepath.Join(all["young"], datadir.BackupName))) // each copy is backed up elsewhere
 	return all
