@@ -8,11 +8,11 @@ import adapters
 import django.db
 import pytest
 from adapters import Django, DjangoMiddleware, FastApiRoute, Flask, RestFramework, RestFrameworkMiddleware, Starlette
-from kit import ROOT, since
+from kit import MODES, ROOT, since
 from test_django import shop  # noqa: F401, because the fixture configures Django
 
 import hapax
-from hapax import _log
+from hapax import _log, _request
 
 TABLE = json.loads((ROOT / "conformance/testdata/situations.json").read_text(encoding="utf-8"))
 ADAPTERS = Flask, Starlette, FastApiRoute, Django, DjangoMiddleware, RestFramework, RestFrameworkMiddleware
@@ -57,7 +57,7 @@ def ends(how, handled_as, first, retry):
         s = site(how, handled_as)
         assert [s.send(), s.send()] == [(first, False), retry]
         assert s.runs == 1 + (retry == (first, False))
-        # v0.4 freed the key, as this setting does. Django's decorator has always seen the exception itself.
+        # The warning names the setting that frees the key. Django's decorator has always seen the exception itself.
         if handled_as in (401, 403) and retry == "outcome-unknown" and type(s) is not Django:
             assert "nothing_done_on" in log()[0]
 
@@ -92,13 +92,13 @@ class ByHost:
 
 
 @contextlib.contextmanager
-def with_tenants(site, routers=(), other_name="bob"):
+def with_tenants(site, routers=(), other_name="bob", **options):
     """Each host has its own database, and in it a user with the key 1000."""
     from django.contrib.auth.models import User
     from django.db import connections
     from django.test import override_settings
 
-    s = site(caller=None)
+    s = site(caller=None, **options)
     s.user = lambda: User.objects.using(s.host).get(pk=1000)
     with pytest.MonkeyPatch.context() as patch, override_settings(DATABASE_ROUTERS=routers):
         own = {"NAME": ":memory:", "ATOMIC_REQUESTS": False}
@@ -268,10 +268,45 @@ def test_a_response_of_an_earlier_release(site, other_name, retry):
 
 
 @pytest.mark.parametrize("adapter", [Django])
-def test_an_earlier_release_does_not_run_what_a_tenant_has_run(site):
-    with with_tenants(site) as s:
+@pytest.mark.parametrize("profile", ["ietf", "acp"])
+@pytest.mark.parametrize("mode", MODES)
+def test_an_instance_with_one_database_does_not_run_a_retry_again(site, mode, profile):
+    """It runs beside those with a replica during their deploy, and again after a rollback."""
+    from django.contrib.auth.models import User
+
+    with with_tenants(site, other_name="ann", mode=mode, profile=profile) as two:
+        assert two.send() == NEW
+    one = site(caller=None, mode=mode, profile=profile)
+    one.user = lambda: User.objects.get(pk=1000)
+    assert (one.request("POST", {"Idempotency-Key": "k"}, 5, None)[0], two.runs + one.runs) == (503, 1)
+
+
+@pytest.mark.parametrize("adapter", [Django])
+@pytest.mark.parametrize("released", [False, True])
+def test_an_unfinished_upgrade_mark_is_finished(site, store, released):
+    """Its writer has died. If the mark stayed open, an instance with one database could get the key later."""
+    name, client = f"httpidem:{{{_request.operation_id('auth.user:1000', b'k', None)}}}", store.client()
+    claim = client.dedup_claim(name, 3600, fingerprint="another body", label="upgrade mark: the operation is x")
+    if released:
+        client.dedup_abandon(name, claim.token)
+    with with_tenants(site, mode="lease") as s:
         assert s.send() == NEW
-    assert site(caller=lambda request: "auth.user:1000").send() == "store-unavailable"
+    assert client.dedup_info(name, tokens=True)["result"] == b"hapax-httpidem-moved-v1"
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_no_upgrade_marks(site, store):
+    with with_tenants(site, no_upgrade_marks=True) as s:
+        assert [s.send(), s.send()] == [NEW, REPLAY]
+    assert not store.client().dedup_info(f"httpidem:{{{_request.operation_id('auth.user:1000', b'k', None)}}}")
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_an_upgrade_mark_is_no_record_of_a_tenant(site, store):
+    older_id, client = _request.operation_id("auth.user:1000", b"k", None), store.client()
+    claim = client.dedup_claim(f"httpidem:{{{older_id}}}", 3600, label="upgrade mark: the operation is x")
+    client.dedup_accept(f"httpidem:{{{older_id}}}", claim.token, "hapax-httpidem-moved-v1")
+    tenants(site, None)
 
 
 @pytest.mark.parametrize("adapter", [Django])

@@ -16,11 +16,11 @@ from . import _clock, _commands
 from ._client import AsyncClient, Client
 from ._commands import Backend
 from ._connection import Connection, Unanswered, encode_word
-from ._earlier import MARK
 from ._memory import Records
 from ._operation import Operation, running
 from ._options import DEFAULT_PREFIX, DEFAULT_TIMEOUT, Seconds, ms
 from ._stored import Reason
+from ._upgrade_mark import MARK
 
 __all__ = ["FakeOperation", "MemoryStore", "operation"]
 
