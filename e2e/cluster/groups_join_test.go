@@ -85,6 +85,7 @@ func TestLeaderPortAfterAJoinIsWarnedOf(t *testing.T) {
 	t.Parallel()
 	n := harness.NewGroups(t, []int{1, 1}).All[0].Nodes[0]
 	n.Kill()
+	n.C.DropJoin() // with cluster-join, leader-port is an error
 	n.Args = []string{"--leader-port", testserver.FreePort(t)}
 	n.Launch()
 	n.AwaitLog("clients of leader-port and tls-leader-port reach only its keys")
