@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"io"
 	"net/http"
 	"os"
 	"regexp"
@@ -57,6 +58,7 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 	auth := newService(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Hapax-Caller", "ann")
 		w.Header().Set("User-Id", "17")
+		_, _ = io.WriteString(w, `{"id":17,"name":"ann"}`)
 	})
 	pay := func(g *running) answer {
 		return g.do("POST /pay", `{"id":"k","other":"o","at":1}`, asJSON, "Host: shop", "Idempotency-Key: k", "Request-Id: r",
@@ -96,6 +98,8 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		{"scope", "scope: 'header:User'", "scope: 'header:Tenant'", pay, getsAnotherID},
 		{"scope", "scope: 'header:User'", "scope: 'header:Login'", pay, keepsItsID},
 		{"auth-header", asks, asks + ", auth-header: User-Id", pay, getsAnotherID},
+		{"auth-field", asks + ", auth-field: name", asks + ", auth-field: id", pay, getsAnotherID},
+		{"auth-field", asks, asks + ", auth-field: name", pay, keepsItsID},
 		{"key-header", shared, shared + ", key-header: Request-Id", pay, getsAnotherID},
 		{"key-from", shared, shared + ", key-from: 'body:other'", pay, getsAnotherID},
 		{"key-from", shared, shared + ", key-from: 'body:id'", pay, keepsItsID},

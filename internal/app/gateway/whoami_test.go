@@ -91,3 +91,12 @@ func TestAfter400TheLogNamesTheHost(t *testing.T) {
 	})
 	require.Regexp(t, "said=unsure.*"+advice, g.out.String())
 }
+
+func TestTheRoutesTimeoutEndsAQuestion(t *testing.T) {
+	t.Parallel()
+	s, _, _ := held(t)
+	g := start(t, s, oneRoute("scope: 'auth:/whoami', timeout: 10ms"))
+	answered := g.inBackground(func() answer { return g.pay("k") })
+	until(t, func() bool { return len(answered) > 0 })
+	(<-answered).is(t, 503, "#auth-unavailable")
+}
