@@ -1,5 +1,5 @@
 // Package fields reads the values that selectors such as body:data.id name in a request: its key, a webhook's id and
-// signature, and the fields that are left out of a fingerprint.
+// signature, the fields that are left out of a fingerprint, and those of conditions.
 //
 // A service may parse a request more leniently than the gateway. So a key counts as missing only if the request could
 // be read, and a field is left out only if it has exactly the configured name. The bytes of a body are never changed.

@@ -10,8 +10,8 @@ import (
 // Place is a part of a request.
 type Place string
 
-// The places, as the configuration names them. Request reads the first four. The others need a webhook's scheme,
-// but key-from may be Digest too.
+// The places, as the configuration names them. Request reads the first four. The next three need a webhook's
+// scheme, but key-from may be Digest too.
 const (
 	InHeader    Place = "header"    // Name is that of the header
 	InBody      Place = "body"      // Name is a path in JSON, such as data.id
@@ -20,6 +20,7 @@ const (
 	InSignature Place = "signature" // Name is the prefix of an item beside the signature, or #1 for the first item
 	InClaim     Place = "claim"     // Name is a path in the claims of the JWT at the signature's place
 	Digest      Place = "digest"    // the digest of a webhook's body, or the fingerprint of a request
+	InGraphQL   Place = "graphql"   // only in a Condition. Name is a word of the document
 )
 
 // Field names a value in a request.

@@ -83,6 +83,14 @@ func (g *generation) ownerName(rt *route) string {
 	return ""
 }
 
+// setOwner also gives the owner a body of this size, which was read before its caller was known.
+func (s *shares) setOwner(o memory.Owner, bodyBytes int) {
+	s.buffer.ShrinkTo(0)
+	if s.owner = o; memory.CostOf(bodyBytes) > 0 {
+		s.buffer.Force(memory.CostOf(bodyBytes))
+	}
+}
+
 // takePlace is called when the body has arrived, so that a slow upload holds no place.
 func (s *shares) takePlace() bool {
 	g := s.g

@@ -92,6 +92,8 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		{"path", github + ", path: /old", github + ", path: /new", hookAtItsPath, runsAgain},
 		{"host", perRoute, perRoute + ", host: shop", hook, runsAgain},
 		{"methods", shared, shared + ", methods: PUT", pay, runsAgain},
+		{"protect-if", shared, shared + ", protect-if: 'body:at=2'", pay, runsAgain},
+		{"protect-if", shared + ", protect-if: ['body:at=1', 'body:at=2']", shared + ", protect-if: 'body:at=2'", pay, runsAgain},
 		{"id-scope", github, perRoute, hook, runsAgain},
 		{"service", withInbox + ", service: a", withInbox + ", service: b", hook, runsAgain},
 

@@ -1,0 +1,24 @@
+package settings
+
+import "testing"
+
+func TestTheConditionsOfProtectIf(t *testing.T) {
+	const given = "scope: authorization, protect-if: "
+	requireErrors(t, map[string]string{
+		given + "['graphql:_pay2', 'body:a[*].b|form:json.*.b=*', 'query:do=a=b', 'header:next-action=*']": "",
+
+		given + "'graphql:pay|refund'":                "the name of one mutation",
+		given + "'graphql:'":                          "the name of one mutation",
+		given + "'body:method'":                       "such as body:method=pay",
+		given + "'body:method = pay'":                 "such as body:method=pay",
+		given + "'claim:method=pay'":                  "such as body:method=pay",
+		given + "'body:method=pay*'":                  "can only be the whole value",
+		given + "'body:pay*=1'":                       "can only be the whole value",
+		given + "'form:*=pay'":                        "can only be the whole value",
+		given + "'header:Host=a'":                     "cannot use the header Host",
+		given + "'body:operationName=Pay'":            "a client may choose or omit",
+		given + "'form:operations.operationName=Pay'": "a client may choose or omit",
+		given + "'header:next-action=7f'":             "a new build changes the value",
+		"pass: true, protect-if: 'graphql:pay'":       "does not fit a route with pass",
+	})
+}
