@@ -69,3 +69,11 @@ func checkRequestCondition(c fields.Condition) error {
 	}
 	return nil
 }
+
+// answerConditions reads an item of nothing-done-if.
+func answerConditions(text string) (fields.Conditions, error) {
+	if strings.Contains(text, fields.Any) {
+		return nil, must(false, "exact, without *, because another value or element may mean that the service has paid")
+	}
+	return fieldConditions(text, "a field of the response's JSON and its value, such as body:status=declined", fields.InBody)
+}

@@ -22,3 +22,16 @@ func TestTheConditionsOfProtectIf(t *testing.T) {
 		"pass: true, protect-if: 'graphql:pay'":       "does not fit a route with pass",
 	})
 }
+
+func TestTheConditionsOfNothingDoneIf(t *testing.T) {
+	const given = "scope: authorization, nothing-done-if: "
+	requireErrors(t, map[string]string{
+		given + "['body:paid=false', 'body:errors[0].code=declined']": "",
+
+		given + "'body:error=*'":                                  "without *",
+		given + "'body:all[*].paid=false'":                        "without *",
+		given + "'header:Paid=false'":                             "such as body:status=declined",
+		given + "'body:error'":                                    "such as body:status=declined",
+		given + "'body:a=b', stream: true, stream-format: openai": "does not fit stream",
+	})
+}
