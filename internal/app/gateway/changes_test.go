@@ -94,6 +94,8 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		{"methods", shared, shared + ", methods: PUT", pay, runsAgain},
 		{"protect-if", shared, shared + ", protect-if: 'body:at=2'", pay, runsAgain},
 		{"protect-if", shared + ", protect-if: ['body:at=1', 'body:at=2']", shared + ", protect-if: 'body:at=2'", pay, runsAgain},
+		{"observe", shared, shared + ", observe: true", pay, runsAgain},
+		{"observe", shared, shared + ", observe: true, methods: PUT", pay, runsAgain},
 		{"id-scope", github, perRoute, hook, runsAgain},
 		{"service", withInbox + ", service: a", withInbox + ", service: b", hook, runsAgain},
 

@@ -15,6 +15,7 @@ type generation struct {
 	*Gateway
 	config      *settings.Gateway
 	routes      map[*settings.Route]*route
+	observers   []observer
 	inboxSet    *delivery.Set
 	reconcilers []*reconcile.Reconciler
 

@@ -18,7 +18,7 @@ func (g *generation) checkPermissions() {
 	for _, r := range g.config.Routes {
 		rt := g.routes[r]
 		use := store.Use{Prefix: r.Prefix, Mode: operation.Mode(r.Mode), Quota: rt.quota != nil}
-		if r.Mode == "" || checked[use] {
+		if !r.HasRecords() || checked[use] {
 			continue
 		}
 		checked[use] = true

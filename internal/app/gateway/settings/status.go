@@ -10,7 +10,7 @@ import (
 // FindStatus returns the route whose status-path is above this path, or nil. The arguments are those of Find.
 func (g *Gateway) FindStatus(host, escapedPath string) *Route {
 	for _, r := range g.Routes {
-		if r.StatusPath != "" && (r.Host == "" || r.Host == host) && strings.HasPrefix(escapedPath, r.StatusPath+"/") {
+		if r.StatusPath != "" && !r.Observe && (r.Host == "" || r.Host == host) && strings.HasPrefix(escapedPath, r.StatusPath+"/") {
 			return r
 		}
 	}

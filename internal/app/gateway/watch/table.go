@@ -2,6 +2,7 @@ package watch
 
 import (
 	"encoding/hex"
+	"slices"
 	"sync"
 )
 
@@ -40,10 +41,28 @@ type earlier struct {
 	other entry // the newest one of another caller
 }
 
+// update lets change alter the entry with this tag, which is zero if there is none. The entry then counts as the newest.
+func (t *table) update(tag uint64, change func(*entry)) {
+	s := t.setOf(tag)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var e entry
+	gap := len(s.entries) - 1
+	if i := slices.IndexFunc(s.entries[:], func(old entry) bool { return old.tag == tag }); i >= 0 {
+		e, gap = s.entries[i], i
+	}
+	if change(&e); e.tag != 0 {
+		copy(s.entries[1:], s.entries[:gap])
+		s.entries[0] = e
+	}
+}
+
+func (t *table) setOf(tag uint64) *set { return &t[tag>>1%uint64(len(t))] }
+
 // swap removes the entry with the tag and the id of e, and enters e if keep is true. It returns what was there before.
 // One lock covers both steps, so of two requests that end together, exactly one finds the other.
 func (t *table) swap(e entry, keep bool) (found earlier) {
-	s := &t[e.tag>>1%uint64(len(t))]
+	s := t.setOf(e.tag)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last := len(s.entries) - 1
