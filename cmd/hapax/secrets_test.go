@@ -23,7 +23,7 @@ func TestTheGatewayReadsEachSecretFromAFile(t *testing.T) {
 		t.Setenv(variable+"_FILE", file)
 		var out strings.Builder
 		root := newRoot()
-		root.SetArgs([]string{"gateway", "--check-config", "--upstream", "http://127.0.0.1:1", "--scope", "authorization"})
+		root.SetArgs([]string{"gateway", "--check-config", "--service", "shop", "--upstream", "http://127.0.0.1:1", "--scope", "authorization"})
 		root.SetOut(&out)
 		root.SetErr(&out)
 		return execute(t.Context(), root), out.String()

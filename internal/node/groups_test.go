@@ -16,10 +16,9 @@ func TestEachMemberCanBeAnObstacle(t *testing.T) {
 	n.members.Store(&map[uint64]string{1: "a:1", 2: "b:1"})
 	require.ErrorContains(t, n.Obstacle(), "b:1 has not answered yet")
 	for want, h := range map[string]peers.Hello{
-		"b:1 runs a version of Hapax without groups": {Node: 2},
-		"b:1 has cluster-enabled no":                 {Node: 2, KnowsGroups: true},
-		"b:1 has leader-port":                        {Node: 2, KnowsGroups: true, Slots: true, LeaderPort: true},
-		"have not found each other":                  {Node: 2, KnowsGroups: true, Slots: true},
+		"b:1 has cluster-enabled no": {Node: 2, KnowsGroups: true},
+		"b:1 has leader-port":        {Node: 2, KnowsGroups: true, Slots: true, LeaderPort: true},
+		"have not found each other":  {Node: 2, KnowsGroups: true, Slots: true},
 	} {
 		n.obstacles.learn(h)
 		require.ErrorContains(t, n.Obstacle(), want)
