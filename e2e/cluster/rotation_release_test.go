@@ -12,7 +12,8 @@ func TestTheSecretChangesBesideANodeOfARelease(t *testing.T) {
 	t.Parallel()
 	places := harness.Loopback(t)
 	places[0].Run = insteadOfOurs(harness.ProgramOfRelease(t, harness.LastRelease(t), "./cmd/server"))
-	c := harness.NewClusterOn(t, nil, places, withApp...) // that server knows only the machine's clock
+	alike := append([]string{"--idem-protect", "no"}, withApp...)
+	c := harness.NewClusterOn(t, nil, places, alike...) // that server knows only the machine's clock
 	restart := func(n *harness.ClusterNode, args ...string) {
 		n.Stop(syscall.SIGTERM)
 		n.Args = args
