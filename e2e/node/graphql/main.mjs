@@ -121,4 +121,16 @@ const query = gql('query ($requestId: ID) { charges(requestId: $requestId) }');
 for (const way of [link, persisted(link), new HttpLink({ uri, headers })]) {
   assert.equal((await clientOf(way).query({ query, variables: { requestId: null } })).data.charges, 10);
 }
+
+// A key that no field takes.
+async function payWithUnusedKey(declaration, includeUnusedVariables) {
+  const [before, variables] = [charges, { requestId: randomUUID() }];
+  const mutation = gql(`mutation ${declaration} { pay(requestId: "other") { number } }`);
+  const client = clientOf(new HttpLink({ uri, headers, includeUnusedVariables }));
+  for (let i = 0; i < 2; i++) await client.mutate({ mutation, variables });
+  return charges - before;
+}
+await assert.rejects(payWithUnusedKey('($requestId: ID)', true), /never used|400/);
+assert.equal(await payWithUnusedKey('', false), 2);
+assert.equal(await payWithUnusedKey('', true), 1);
 await stop();

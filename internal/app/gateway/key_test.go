@@ -165,3 +165,14 @@ func TestARetryWithAnotherKindOfKeyWaitsForTheFirstRequest(t *testing.T) {
 		require.EqualValues(t, 1, s.runs.Load(), setting)
 	}
 }
+
+func TestAnUnsignedWebhookRunsOnceOnARouteWithAScope(t *testing.T) {
+	t.Parallel()
+	s := newService(t, answersAsTold)
+	g := start(t, s, oneRoute(shared+", mode: lease, key-from: 'body:id'"))
+	g.do("POST /hook", `{"id":"e"}`, "Status: 500").is(t, 500, "")
+	for range 2 {
+		g.do("POST /hook", `{"id":"e"}`).is(t, 200, "")
+	}
+	require.EqualValues(t, 2, s.runs.Load())
+}
