@@ -65,10 +65,10 @@ func TestARequestWithoutADocumentIsAskedForIt(t *testing.T) {
 func TestARequestThatMeetsNoConditionNeedsNoStore(t *testing.T) {
 	t.Parallel()
 	s := newExistingShop(t)
-	g := newGateway(t, &redis.Options{Addr: "127.0.0.1:" + testserver.FreePort(t)}, s.URL, oneRoute(onlyPayments+", guests: pass"))
+	g := newGateway(t, &redis.Options{Addr: "127.0.0.1:" + testserver.FreePort(t)}, s.URL, fileOf(onlyPayments, onlyPayments+", path: /guests, guests: pass"))
 	g.runPatiently()
 	g.do("POST /", readQuery, asJSON).is(t, 200, "payment 1")
-	g.do("POST /", payMutation, asJSON, meGuest).is(t, 200, "payment 2 of 25 bytes")
+	g.do("POST /guests", payMutation, asJSON, meGuest).is(t, 200, "payment 2 of 25 bytes")
 	g.do("POST /", payMutation, asJSON, meAnn).is(t, 503, "#store-unavailable")
 }
 
@@ -77,7 +77,11 @@ func TestARequestThatMeetsNoConditionNeedsNoPlace(t *testing.T) {
 	s, arrived, release := held(t)
 	g := start(t, s, "max-operations: 1\n"+oneRoute(shared+", protect-if: 'graphql:pay'"))
 	payment := g.inBackground(func() answer { return g.do("POST /", payMutation, "Idempotency-Key: a") })
-	<-arrived
+	select {
+	case <-arrived:
+	case early := <-payment:
+		t.Fatalf("the payment has not run: %+v", early)
+	}
 	g.do("POST /", payMutation, "Idempotency-Key: b").is(t, 503, "#too-busy")
 	query := g.inBackground(func() answer { return g.do("POST /", readQuery) })
 	until(t, func() bool { return len(arrived)+len(query) > 0 })
