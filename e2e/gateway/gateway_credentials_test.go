@@ -118,7 +118,7 @@ func TestPointersSurviveACrashAndABackupOfTheEmbeddedStore(t *testing.T) {
 	s.wantRefused(g, "pay")
 	harness.MustRun(t, "backup", dir, backups)
 	g.Stop(syscall.SIGTERM)
-	harness.MustRun(t, "restore", backups, "--dir", restored)
+	harness.MustRun(t, "restore", backups, "--dir", restored, "--resume")
 	s.wantRefused(s.startGateway("--dir", restored), "pay")
 }
 
@@ -141,7 +141,7 @@ func TestPointInTimeRecoveryKeepsLaterPointers(t *testing.T) {
 	harness.WantEqual(t, 0, follower.Stop(syscall.SIGTERM))
 
 	until := strings.Fields(harness.MustRun(t, "dump", backups, "--key", "the mistake", "--op", "put"))[1]
-	harness.MustRun(t, "restore", backups, "--dir", restored, "--until", until, "--keep-operations")
+	harness.MustRun(t, "restore", backups, "--dir", restored, "--resume", "--until", until, "--keep-operations")
 	g = s.startGateway("--store", harness.Start(t, restored).Addr)
 	s.wantRefused(g, "early")
 	s.wantRefused(g, "late")
