@@ -7,7 +7,7 @@
 //		defer cancel()
 //		return charge(ctx, op.ID, 5)
 //	}
-//	result, err := once.Run(ctx, "order-7", pay, hapax.RunOptions{Fingerprint: map[string]int{"amount": 5}})
+//	result, err := once.Run(ctx, "order:7", pay, hapax.RunOptions{Fingerprint: map[string]int{"amount": 5}})
 //
 // docs/go.md describes Run. Package hapaxtest has a store for unit tests of such code.
 //

@@ -22,7 +22,7 @@ func ExampleClient_Run() {
 		defer cancel()
 		return charge(ctx, op.ID, 5)
 	}
-	result, err := client.Run(ctx, "order-7", pay, hapax.RunOptions{Fingerprint: map[string]int{"amount": 5}})
+	result, err := client.Run(ctx, "order:7", pay, hapax.RunOptions{Fingerprint: map[string]int{"amount": 5}})
 	if err != nil {
 		fmt.Println("try again, or look at the error:", err)
 		return

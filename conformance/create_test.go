@@ -123,7 +123,7 @@ func TestCreateTableWithoutRights(t *testing.T) {
 	run(t, owner, `CREATE USER `+name, `CREATE SCHEMA `+name, `GRANT USAGE ON SCHEMA `+name+` TO `+name,
 		`ALTER DEFAULT PRIVILEGES IN SCHEMA `+name+` GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO `+name)
 	firstTable(t, owner, "hapax_dedup")
-	store := dedup.NewSQL(user, dedup.Postgres, dedup.Options{})
+	store := dedup.NewSQL(user, dedup.Postgres, dedup.Options{Table: "hapax_dedup"})
 	for _, create := range []func(context.Context) error{
 		store.CreateTable,
 		httpidem.NewSQL(user, httpidem.Postgres, name+".requests").CreateTable,
@@ -195,7 +195,7 @@ func TestCreateTableInTheFirstSchema(t *testing.T) {
 		defer db.Close()
 		first, _, _ := strings.Cut(path, ",")
 		run(t, db, `CREATE SCHEMA `+first)
-		store := dedup.NewSQL(db, dedup.Postgres, dedup.Options{})
+		store := dedup.NewSQL(db, dedup.Postgres, dedup.Options{Table: "hapax_dedup"})
 		must(t, store.CreateTable(t.Context()))
 		wantState(t, store, "k", dedup.Claimed)
 	}

@@ -37,7 +37,8 @@ func TestDedup(t *testing.T) {
 				return open(ctx, old.at)
 			},
 			Broken: func(context.Context) (dedup.Store, error) {
-				db := d.unreachable(t)
+				db, o := d.unreachable(t), o
+				o.Table = "hapax_dedup"
 				return &dedupStore{dedup.NewSQL(db, d.dedup, o), db, place{}}, nil
 			},
 			Lease: o.Lease, Retention: o.Retention,

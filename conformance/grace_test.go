@@ -21,14 +21,14 @@ var durableStores = map[string]func(*testing.T) func() dedup.Store{
 	"server": func(t *testing.T) func() dedup.Store {
 		rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:0", Dialer: testserver.StartSteered(t).Dial, Protocol: 2, PoolSize: 1000})
 		t.Cleanup(func() { rdb.Close(); time.Sleep(time.Minute) })
-		return func() dedup.Store { return dedup.NewHapax(hapax.New(rdb), dedup.Options{}) }
+		return func() dedup.Store { return dedup.NewHapax(hapax.New(rdb), dedup.Options{Prefix: "dedup:"}) }
 	},
 	"SQLite": func(t *testing.T) func() dedup.Store {
 		db := sql.OpenDB(testdb.Bubble{})
 		db.SetMaxOpenConns(1) // the database is in the memory of this connection
 		t.Cleanup(func() { db.Close() })
-		must(t, dedup.NewSQL(db, dedup.SQLite, dedup.Options{}).CreateTable(t.Context()))
-		return func() dedup.Store { return dedup.NewSQL(db, dedup.SQLite, dedup.Options{}) }
+		must(t, dedup.NewSQL(db, dedup.SQLite, dedup.Options{Table: "hapax_dedup"}).CreateTable(t.Context()))
+		return func() dedup.Store { return dedup.NewSQL(db, dedup.SQLite, dedup.Options{Table: "hapax_dedup"}) }
 	},
 }
 

@@ -49,7 +49,7 @@ func TestOwnersGoFirstAfterFailures(t *testing.T) {
 			db := sql.OpenDB(testdb.Bubble{})
 			db.SetMaxOpenConns(1) // the database is in the memory of this connection
 			defer db.Close()
-			store := dedup.NewSQL(db, dedup.SQLite, dedup.Options{Lease: lease})
+			store := dedup.NewSQL(db, dedup.SQLite, dedup.Options{Table: "hapax_dedup", Lease: lease})
 			must(t, store.CreateTable(t.Context()))
 			outage := func() {
 				only, err := db.Conn(t.Context())

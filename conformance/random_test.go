@@ -48,6 +48,8 @@ func TestRandom(t *testing.T) {
 		db := sql.OpenDB(testdb.Bubble{})
 		db.SetMaxOpenConns(1) // the database is in the memory of this connection
 		t.Cleanup(func() { _ = db.Close() })
+		o := o
+		o.Table = "hapax_dedup"
 		s := dedup.NewSQL(db, dedup.SQLite, o)
 		must(t, s.CreateTable(t.Context()))
 		return s

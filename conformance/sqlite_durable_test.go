@@ -26,7 +26,7 @@ func TestCreateTableWarnsIfSQLiteCanLoseCommits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(dedup.NewSQL(db, dedup.SQLite, dedup.Options{}).CreateTable(t.Context()), db.Close()); err != nil {
+		if err := errors.Join(dedup.NewSQL(db, dedup.SQLite, dedup.Options{Table: "hapax_dedup"}).CreateTable(t.Context()), db.Close()); err != nil {
 			t.Fatal(err)
 		}
 		if strings.Contains(logged.String(), "SQLite can lose") != warns {

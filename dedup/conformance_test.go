@@ -1,6 +1,7 @@
 package dedup_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -34,7 +35,7 @@ func conforms(t *testing.T, lease, retention time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		server := steeredServer(t)
 		open := func(rdb *redis.Client, name string) (dedup.Store, error) {
-			return &table{dedup.NewHapax(hapax.New(rdb), dedup.Options{Lease: lease, Retention: retention, Prefix: name}), name, rdb}, nil
+			return &table{dedup.NewHapax(hapax.New(rdb), dedup.Options{Lease: lease, Retention: retention, Prefix: cmp.Or(name, "dedup:")}), name, rdb}, nil
 		}
 		var tables atomic.Int64
 		harness := deduptest.Harness{

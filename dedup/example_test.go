@@ -95,7 +95,7 @@ func ExampleSQL_AcceptTx() {
 	var db *sql.DB // opened with a driver for PostgreSQL or SQLite
 	handle := func(ctx context.Context, key string, m message) (dedup.Outcome, error) {
 		// docs: tx
-		store := dedup.NewSQL(db, dedup.Postgres, dedup.Options{})
+		store := dedup.NewSQL(db, dedup.Postgres, dedup.Options{Table: "bookings_dedup"})
 		consumer := &dedup.Consumer{Store: store}
 		return consumer.Handle(ctx, key, audit.Record{}, func(ctx context.Context, claim dedup.Claim) error {
 			tx, err := db.BeginTx(ctx, nil)

@@ -1,6 +1,7 @@
 package dedup_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -40,6 +41,7 @@ func inBubble(dial func(context.Context, string, string) (net.Conn, error)) *red
 
 func hapaxStore(t *testing.T, server *testserver.Server, o dedup.Options) (*dedup.Hapax, *redis.Client) {
 	rdb := connect(t, server.Addr)
+	o.Prefix = cmp.Or(o.Prefix, "dedup:")
 	return dedup.NewHapax(hapax.New(rdb), o), rdb
 }
 
@@ -126,7 +128,7 @@ func TestHapaxDownIsAnError(t *testing.T) {
 // Handle works even if the reply to CLAIM, ACCEPT or ABANDON is lost.
 func TestHapaxLosesReplies(t *testing.T) {
 	network := testserver.StartProxy(t, testserver.Start(t).Addr)
-	consumer := &dedup.Consumer{Store: dedup.NewHapax(hapax.New(connect(t, network.Addr)), dedup.Options{}), SettleTimeout: 3 * time.Minute}
+	consumer := &dedup.Consumer{Store: dedup.NewHapax(hapax.New(connect(t, network.Addr)), dedup.Options{Prefix: "dedup:"}), SettleTimeout: 3 * time.Minute}
 	handle := func(key string, fail error) (dedup.Outcome, error) {
 		return consumer.Handle(t.Context(), key, audit.Record{}, func(context.Context, dedup.Claim) error { return fail })
 	}
@@ -243,7 +245,7 @@ func TestHapaxOwnerGoesFirstAfterABrokenNetwork(t *testing.T) {
 		})
 		defer direct.Close()
 		defer cut.Close()
-		owner, other := dedup.NewHapax(hapax.New(direct), dedup.Options{}), dedup.NewHapax(hapax.New(cut), dedup.Options{})
+		owner, other := dedup.NewHapax(hapax.New(direct), dedup.Options{Prefix: "dedup:"}), dedup.NewHapax(hapax.New(cut), dedup.Options{Prefix: "dedup:"})
 		alive := claimed(t, owner, "alive")
 		claimed(t, owner, "dead")
 		claimed(t, other, "before")
@@ -263,4 +265,14 @@ func TestHapaxOwnerGoesFirstAfterABrokenNetwork(t *testing.T) {
 		time.Sleep(waiting.Remaining)
 		claimed(t, other, "dead")
 	})
+}
+
+func TestASubscriberMustNameItsRecords(t *testing.T) {
+	refusal := func(create func()) (text any) {
+		defer func() { text = recover() }()
+		create()
+		return ""
+	}
+	require.Regexp(t, `Options.Prefix is required.* "dedup:"`, refusal(func() { dedup.NewHapax(nil, dedup.Options{Table: "t"}) }))
+	require.Regexp(t, `Options.Table is required.* "hapax_dedup"`, refusal(func() { dedup.NewSQL(nil, dedup.SQLite, dedup.Options{Prefix: "p"}) }))
 }

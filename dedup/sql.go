@@ -1,7 +1,6 @@
 package dedup
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -40,9 +39,10 @@ type SQL struct {
 
 // NewSQL returns a store in the table Options.Table of db. Create the table with
 // [SQL.CreateTable]. Call [SQL.Expire] regularly: it deletes expired rows. This only keeps the
-// table small, because the store ignores expired rows anyway.
+// table small, because the store ignores expired rows anyway. NewSQL panics if Options.Table is empty.
 func NewSQL(db *sql.DB, dialect Dialect, o Options) *SQL {
-	table, err := sqlstore.New(db, dialect, cmp.Or(o.Table, "hapax_dedup"))
+	requireOwn("Table", o.Table, "hapax_dedup")
+	table, err := sqlstore.New(db, dialect, o.Table)
 	noticing := noticingTable{table, db, dialect, new(outages)}
 	s := &SQL{onRecords{o.normal(maxRetention), noticing}, noticing}
 	s.err = errors.Join(s.err, named("", err))

@@ -18,7 +18,7 @@ var errCommit = errors.New("the commit failed")
 
 func claimSQL(t *testing.T, steps ...step) (dedup.Claim, error) {
 	db, _ := openFake(t, steps...)
-	return dedup.NewSQL(db, dedup.Postgres, dedup.Options{}).Claim(t.Context(), "k")
+	return dedup.NewSQL(db, dedup.Postgres, dedup.Options{Table: "hapax_dedup"}).Claim(t.Context(), "k")
 }
 
 func row(values ...driver.Value) []driver.Value { return values }
@@ -91,7 +91,7 @@ func TestSQLClaimTakesOver(t *testing.T) {
 func TestSQLClaimRecognisesItself(t *testing.T) {
 	db, fake := openFake(t, step{begins: "INSERT"}, step{begins: "SELECT", row: keptRow("claimed", ownToken, 11, 1500)},
 		step{begins: "UPDATE", row: row(int64(11))}) // only a write waits for a synchronous standby
-	claim, err := dedup.NewSQL(db, dedup.Postgres, dedup.Options{}).Claim(t.Context(), "k")
+	claim, err := dedup.NewSQL(db, dedup.Postgres, dedup.Options{Table: "hapax_dedup"}).Claim(t.Context(), "k")
 	require.NoError(t, err)
 	require.Equal(t, dedup.Claim{State: dedup.Claimed, Token: fake.token(), Fence: 11}, claim)
 }
@@ -135,7 +135,7 @@ func settle(t *testing.T, test func(t *testing.T, call func(steps ...step) error
 		t.Run(name, func(t *testing.T) {
 			test(t, func(steps ...step) error {
 				db, _ := openFake(t, steps...)
-				return method(t, db, dedup.NewSQL(db, dedup.Postgres, dedup.Options{}))
+				return method(t, db, dedup.NewSQL(db, dedup.Postgres, dedup.Options{Table: "hapax_dedup"}))
 			})
 		})
 	}
@@ -145,7 +145,7 @@ func TestSQLExpire(t *testing.T) {
 	db, _ := openFake(t,
 		step{begins: "DELETE", affected: 1000}, step{begins: "DELETE", affected: 1000}, step{begins: "DELETE", affected: 4},
 		step{begins: "DELETE", affected: 1000}, step{begins: "DELETE", err: errDown})
-	store := dedup.NewSQL(db, dedup.Postgres, dedup.Options{})
+	store := dedup.NewSQL(db, dedup.Postgres, dedup.Options{Table: "hapax_dedup"})
 	deleted, err := store.Expire(t.Context())
 	require.NoError(t, err)
 	require.EqualValues(t, 2004, deleted)
@@ -160,7 +160,7 @@ func TestSQLCreateTableTriesAgain(t *testing.T) {
 	fails := []step{{begins: "SELECT"}, {begins: "CREATE TABLE", err: errDown}}
 	works := []step{{begins: "SELECT"}, {begins: "CREATE TABLE"}, {begins: "CREATE INDEX"}}
 	db, _ := openFake(t, slices.Concat(fails, works, fails, fails, fails)...)
-	store := dedup.NewSQL(db, dedup.SQLite, dedup.Options{})
+	store := dedup.NewSQL(db, dedup.SQLite, dedup.Options{Table: "hapax_dedup"})
 	require.NoError(t, store.CreateTable(t.Context()))
 	require.ErrorIs(t, store.CreateTable(t.Context()), errDown)
 }
@@ -168,7 +168,6 @@ func TestSQLCreateTableTriesAgain(t *testing.T) {
 func TestSQLTableNames(t *testing.T) {
 	db, fake := openFake(t)
 	for name, dialects := range map[string][]dedup.Dialect{
-		"":                                 {dedup.Postgres, dedup.SQLite},
 		"dedup":                            {dedup.Postgres, dedup.SQLite},
 		"order":                            {dedup.Postgres, dedup.SQLite},
 		"_1":                               {dedup.Postgres, dedup.SQLite},
@@ -203,8 +202,8 @@ func TestSQLMadeWrong(t *testing.T) {
 	db, _ := openFake(t)
 	for name, store := range map[string]*dedup.SQL{
 		"table":   dedup.NewSQL(db, dedup.SQLite, dedup.Options{Table: "a;b"}),
-		"lease":   dedup.NewSQL(db, dedup.SQLite, dedup.Options{Lease: -1}),
-		"dialect": dedup.NewSQL(db, 0, dedup.Options{}),
+		"lease":   dedup.NewSQL(db, dedup.SQLite, dedup.Options{Table: "hapax_dedup", Lease: -1}),
+		"dialect": dedup.NewSQL(db, 0, dedup.Options{Table: "hapax_dedup"}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx := t.Context()
@@ -218,7 +217,7 @@ func TestSQLMadeWrong(t *testing.T) {
 			}
 		})
 	}
-	good := dedup.NewSQL(db, dedup.SQLite, dedup.Options{})
+	good := dedup.NewSQL(db, dedup.SQLite, dedup.Options{Table: "hapax_dedup"})
 	_, err := good.Claim(t.Context(), "")
 	require.ErrorIs(t, err, dedup.ErrKey)
 	require.ErrorIs(t, good.Accept(t.Context(), "", "t"), dedup.ErrKey)

@@ -28,7 +28,7 @@ func (q *request) readBody() error {
 	if partlyRead(r.Body) {
 		return errBodyTaken
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(q.w, r.Body, q.m.MaxBody))
+	body, err := q.readAtMost(q.m.MaxBody)
 	if err != nil {
 		return err
 	}
@@ -41,6 +41,26 @@ func (q *request) readBody() error {
 	q.r.ContentLength = int64(len(body))
 	q.r.TransferEncoding = nil
 	return nil
+}
+
+// readAtMost returns an *http.MaxBytesError for a longer body. If the request may then run without protection, the
+// handler can still read all of it.
+func (q *request) readAtMost(limitBytes int64) ([]byte, error) {
+	r := q.caller
+	if q.need == required {
+		return io.ReadAll(http.MaxBytesReader(q.w, r.Body, limitBytes))
+	}
+	// MaxBytesReader reads one byte more than it returns, so the bytes are copied before it sees them.
+	var read bytes.Buffer
+	_, err := io.Copy(io.Discard, http.MaxBytesReader(nil, io.NopCloser(io.TeeReader(r.Body, &read)), limitBytes))
+	if err != nil {
+		r.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(&read, r.Body), r.Body}
+		return nil, err
+	}
+	return read.Bytes(), nil
 }
 
 // incomplete reports whether rest, what could still be read, can be less than the client

@@ -14,7 +14,8 @@
 //     is a digest of the request itself: method, path, query and body.
 //  3. It asks the backend. If the key is new, this request owns the operation. If another
 //     request is running it, the client gets 409, or waits. If the fingerprint differs, the
-//     client gets 422. If the operation is done, the client gets the stored response.
+//     client gets 422. If the operation is done, the client gets the stored response, unless that is for
+//     another account or host: see [Config.CompareExcept] and [Config.Route].
 //  4. The owner runs the handler, keeps the response in memory, stores it, and only then sends
 //     it. So a response that was sent can be replayed.
 //

@@ -89,7 +89,9 @@ func (o *owned) ended() {
 	}
 	switch {
 	case why == 0:
-		o.respond(Ran, o.record(out.stored(o.m.ReplayHeaders)))
+		response := out.stored(o.m.ReplayHeaders)
+		response.Header.Set(httpop.StampHeader, string(o.stamp))
+		o.respond(Ran, o.record(response))
 	case why == stored.Aborted:
 		o.aborted()
 		out.send()

@@ -20,6 +20,11 @@ type Problem struct {
 
 func (p *Problem) Error() string { return p.Name + ": " + p.Title }
 
+// isFinal reports whether a retry would get the same problem. It would not after an outage or a rate limit.
+func (p *Problem) isFinal() bool {
+	return p.Status/100 == 4 && p.Status != http.StatusTooManyRequests && p.RetryAfter == 0
+}
+
 // WriteProblem sends an error in the form of c.Profile, as the middleware sends its own.
 func (c Config) WriteProblem(w http.ResponseWriter, p Problem) {
 	c.send(w, httpop.Problem{Name: p.Name, Status: p.Status, Title: p.Title, Detail: p.Detail, RetryAfter: p.RetryAfter})

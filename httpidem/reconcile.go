@@ -21,7 +21,9 @@ type Verdict struct {
 // Happened says that the attempt took effect. Every retry gets this response, without cookies and
 // the headers of the connection.
 func Happened(status int, header http.Header, body []byte) Verdict {
-	return Verdict{operation.Done, &stored.Response{Status: status, Header: httpop.StoredHeader(canonical(header), []string{"*"}), Body: body}}
+	kept := httpop.StoredHeader(canonical(header), []string{"*"})
+	delete(kept, httpop.StampHeader) // it gets none, because the retry that has asked may differ from the request that has run
+	return Verdict{operation.Done, &stored.Response{Status: status, Header: kept, Body: body}}
 }
 
 // DidNotHappen says that the attempt had no effect, and can no longer have one. The retry runs the handler.

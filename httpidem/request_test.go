@@ -103,7 +103,7 @@ func TestPassesUntouched(t *testing.T) {
 		assert.False(t, ok)
 		w.WriteHeader(202)
 	})
-	for _, method := range []string{"GET", "HEAD", "OPTIONS", "PUT", "DELETE"} {
+	for _, method := range []string{"GET", "HEAD", "OPTIONS"} {
 		r := httptest.NewRequest(method, "/", nil)
 		r.Header.Set(KeyHeader, "a,b") // the key is not checked
 		assert.Equal(t, 202, send(h, r).StatusCode)

@@ -6,13 +6,11 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 
 	"github.com/hapaxkv/hapax"
@@ -22,7 +20,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
-// takeScope returns false if it has refused the request. Only the log gets the reason, not the client.
+// takeScope returns false if it has answered the request. Only the log gets the reason, not the client.
 func (q *request) takeScope() bool {
 	if q.m.SharedScope {
 		return true
@@ -32,11 +30,12 @@ func (q *request) takeScope() bool {
 	if err == nil {
 		err = q.checkScope()
 	}
-	_, own := errors.AsType[*Problem](err)
+	problem, own := errors.AsType[*Problem](err)
 	switch {
 	case err == nil:
-		q.compareHost()
 		return true
+	case q.need == implied && (own && problem.isFinal() || !own && !isOutage(err)):
+		return q.pass("Config.Scope has returned no caller")
 	case own:
 		return q.refuse(httpop.UnknownCaller, err)
 	case isOutage(err):
@@ -87,41 +86,6 @@ func isOutage(err error) bool {
 
 var outages = []error{
 	context.DeadlineExceeded, syscall.ECONNREFUSED, syscall.ECONNRESET, driver.ErrBadConn, sql.ErrConnDone, hapax.ErrUncertain, hapax.ErrStoreUnavailable,
-}
-
-// recentHosts has 32 bits of the hash of a scope, and 32 of its host, for some recent callers. It needs no lock.
-type recentHosts [1024]atomic.Uint64
-
-var hostSeed = maphash.MakeSeed()
-
-// compareHost only warns: two hosts may be two tenants, or two names of one service that a retry may use.
-func (q *request) compareHost() {
-	hosts, name := q.m.hosts, hostName(q.r)
-	if hosts == nil || name == "" {
-		return
-	}
-	scope := maphash.String(hostSeed, q.scope)
-	now := scope>>32<<32 | maphash.String(hostSeed, name)>>32
-	before := hosts[scope%uint64(len(hosts))].Swap(now)
-	if before != now && before>>32 == now>>32 {
-		q.m.warnOnce(q.r, "hosts", "has a scope that was also seen at another host. If each host has its own users, "+
-			"they get each other's responses: return the host from Config.Scope too. If not, set a Config.Route that returns empty text")
-	}
-}
-
-// hostName returns "" for an IP address and for localhost, which name no tenant.
-func hostName(r *http.Request) string {
-	name, _, _ := strings.Cut(strings.ToLower(r.Host), ":")
-	if name == "localhost" || strings.HasPrefix(name, "[") || strings.Trim(name, "0123456789.") == "" {
-		return ""
-	}
-	return name
-}
-
-// mayCompareHost reports whether the user may have made the host a part of the fingerprint.
-func (c *Config) mayCompareHost() bool {
-	return c.Route != nil || c.Fingerprint != nil ||
-		slices.ContainsFunc(c.FingerprintHeaders, func(name string) bool { return strings.HasSuffix(name, "-Host") })
 }
 
 func nameOf(r *http.Request) string { return r.Method + " " + r.URL.EscapedPath() }

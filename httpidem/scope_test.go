@@ -38,11 +38,19 @@ func newShop(t *testing.T, b httpidem.Backend, c httpidem.Config, respond http.H
 	return s
 }
 
-func (s *shop) status(method, target string) int {
-	r, w := httptest.NewRequest(method, target, strings.NewReader("{}")), httptest.NewRecorder()
+// send sends a request with a key. header has names and values in turn.
+func (s *shop) send(method, target string, body io.Reader, header ...string) *httptest.ResponseRecorder {
+	r, w := httptest.NewRequest(method, target, body), httptest.NewRecorder()
 	r.Header.Set(httpidem.KeyHeader, "k")
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
 	s.ServeHTTP(w, r)
-	return w.Code
+	return w
+}
+
+func (s *shop) status(method, target string, header ...string) int {
+	return s.send(method, target, strings.NewReader("{}"), header...).Code
 }
 
 func scoped(scope string, err error) httpidem.Config {
@@ -89,33 +97,6 @@ func TestOnlyAnOutageInScopeGets503(t *testing.T) {
 			require.Equal(t, want, s.status("POST", "/"), err)
 			require.Zero(t, s.runs)
 		}
-	}
-}
-
-func TestOneScopeAtTwoHostsGetsOneWarning(t *testing.T) {
-	table := routertest.ReadTable(t).Hosts
-	for warnings, lists := range [][][]string{table.Silent, table.Warned} {
-		require.NotEmpty(t, lists)
-		for _, hosts := range lists {
-			backend, withRoute := httpidem.MemoryHold(), scoped("1", nil)
-			withRoute.Route = func(*http.Request) string { return "" }
-			plain, advised := newShop(t, backend, scoped("1", nil), succeed), newShop(t, backend, withRoute, succeed)
-			for _, host := range hosts {
-				plain.status("POST", "http://"+host+"/")
-				require.Equal(t, 200, advised.status("POST", "http://"+host+"/"), "the advice changes no fingerprint")
-			}
-			require.Equal(t, warnings, strings.Count(plain.log.String(), "another host"), hosts)
-			require.Empty(t, advised.log.String())
-		}
-	}
-}
-
-func TestChosenMethodsNeedNoWarning(t *testing.T) {
-	for warnings, methods := range [][]string{{"POST"}, nil} {
-		s := newShop(t, httpidem.MemoryHold(), httpidem.Config{SharedScope: true, Methods: methods}, succeed)
-		s.status("PUT", "/a")
-		s.status("PUT", "/b")
-		require.Equal(t, warnings, strings.Count(s.log.String(), "\n"))
 	}
 }
 

@@ -192,7 +192,7 @@ func (r roles) useGo() {
 		}
 	}
 
-	consumer := &dedup.Consumer{Store: dedup.NewHapax(c, dedup.Options{})}
+	consumer := &dedup.Consumer{Store: dedup.NewHapax(c, dedup.Options{Prefix: "dedup:"})}
 	_, err := consumer.Handle(t.Context(), "message", audit.Record{}, func(context.Context, dedup.Claim) error { return nil })
 	harness.WantEqual(t, nil, err)
 

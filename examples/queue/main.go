@@ -56,7 +56,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	rdb := redis.NewClient(&redis.Options{Addr: *server})
 	defer rdb.Close()
 	consumer := &dedup.Consumer{
-		Store: dedup.NewHapax(hapax.New(rdb), dedup.Options{Lease: *lease}),
+		Store: dedup.NewHapax(hapax.New(rdb), dedup.Options{Prefix: "dedup:payments:", Lease: *lease}),
 		Audit: evidence,
 	}
 	w := &worker{

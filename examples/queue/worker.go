@@ -49,7 +49,7 @@ func (w *worker) work(ctx context.Context) error {
 // handle handles a message and acknowledges it when it is done. Otherwise the message is
 // delivered again.
 func (w *worker) handle(ctx context.Context, m message) error {
-	// Another subscriber of these messages needs another Protocol. With the same key it would never run.
+	// Another subscriber of these messages needs another Prefix or Protocol. With the same key it would never run.
 	key, err := dedup.Message{Protocol: "payments", MessageID: m.id}.Key()
 	if err != nil {
 		return err

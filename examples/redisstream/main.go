@@ -51,7 +51,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	s := &station{
 		name:     *name,
 		rdb:      rdb,
-		consumer: &dedup.Consumer{Store: dedup.NewHapax(hapax.New(claims), dedup.Options{Lease: *lease})},
+		consumer: &dedup.Consumer{Store: dedup.NewHapax(hapax.New(claims), dedup.Options{Prefix: "dedup:stream:", Lease: *lease})},
 		lease:    *lease,
 		work:     *work,
 		out:      out,

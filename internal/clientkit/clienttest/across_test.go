@@ -60,7 +60,7 @@ func callAll(t *testing.T, addr string, isRetry bool) {
 		callWithValue(t, c, mode, isRetry)
 	}
 	sendRequests(t, c, isRetry)
-	consumer, handled := &dedup.Consumer{Store: dedup.NewHapax(c, dedup.Options{Lease: time.Hour})}, false
+	consumer, handled := &dedup.Consumer{Store: dedup.NewHapax(c, dedup.Options{Prefix: "dedup:", Lease: time.Hour})}, false
 	outcome, err := consumer.Handle(t.Context(), "message", audit.Record{}, func(context.Context, dedup.Claim) error {
 		handled = true
 		return nil

@@ -170,7 +170,7 @@ func TestCorrectProgramsRunInSilence(t *testing.T) {
 
 func TestKeysFollowTheSharedTable(t *testing.T) {
 	table := routertest.ReadTable(t)
-	for warnings, forms := range [][]string{table.Callers.Accepted, table.Keys.Warned} {
+	for warnings, forms := range [][]string{append(table.Callers.Accepted, table.Keys.Accepted...), table.Keys.Warned} {
 		for _, key := range table.WithLostIDs(t, forms) {
 			p, logged := &program{T: t, client: hapaxtest.NewStore(t).Client()}, captureLog(t)
 			p.run(key, 1, hapax.RunOptions{})

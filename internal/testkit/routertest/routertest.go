@@ -184,7 +184,9 @@ func serversRequest(t *testing.T, rt Routes) {
 		require.NoError(t, err)
 		r.Header.Set("Account", "1")
 		r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
-		r.Header.Set(httpidem.KeyHeader, "k")
+		if method == "POST" { // the PUT passes through
+			r.Header.Set(httpidem.KeyHeader, "k")
+		}
 		got, err := server.Client().Do(r)
 		require.NoError(t, err)
 		text, err := io.ReadAll(got.Body)

@@ -35,8 +35,8 @@ type Table struct {
 		Words                     struct{ Go []string }
 		Refused, Warned, Accepted []string
 	}
-	Keys  struct{ Refused, Warned []string }
-	Hosts struct{ Warned, Silent [][]string }
+	Keys  struct{ Refused, Warned, Accepted []string }
+	Hosts struct{ Refused, Replayed [][2]string }
 }
 
 // WithLostIDs returns each form with each of Go's words in place of $.
@@ -90,7 +90,7 @@ func (BankError) StatusCode() int { return http.StatusTooManyRequests }
 // cannotOccur has the situations that no framework for Go has.
 var cannotOccur = map[string]string{
 	"subclass":         "Go has no inheritance: the middleware wraps one handler value",
-	"tenants":          "the middleware never chooses the caller: Config.Scope is required. It warns of one scope at two hosts",
+	"tenants":          "the middleware never chooses the caller: Config.Scope is required. The stamp refuses one scope at two hosts",
 	"changed-response": "handlers write bytes, and return no data that other code could change",
 }
 
@@ -172,7 +172,7 @@ func (s *situation) send() (w *httptest.ResponseRecorder) {
 func (s *situation) twice() {
 	first, retry := s.send(), s.send()
 	require.Equal(s, http.StatusCreated, first.Code)
-	if s.runs == 2 {
+	if s.runs == 2 && s.Method == http.MethodGet {
 		require.Equal(s, 1, strings.Count(s.log.String(), s.Method+" /api/pay runs without protection"), s.log.String())
 		s.result = "warns"
 		return
