@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"bytes"
+	"cmp"
 	"log"
 	"os"
 	"strings"
@@ -29,7 +30,7 @@ func TestCreateTableHidesNoTable(t *testing.T) {
 		db := testdb.Postgres(t, p.Dir, append(options, "user="+name)...)
 		t.Cleanup(func() { db.Close() })
 		logged.Reset()
-		store := dedup.NewSQL(db, dedup.Postgres, dedup.Options{Table: table})
+		store := dedup.NewSQL(db, dedup.Postgres, dedup.Options{Table: cmp.Or(table, "hapax_dedup")})
 		must(t, store.CreateTable(t.Context()))
 		if got := logged.String(); !strings.Contains(got, warning) || warning == "" && got != "" {
 			t.Errorf("want the warning %q, got %q", warning, got)
