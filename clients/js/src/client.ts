@@ -106,7 +106,7 @@ export class Client<S extends Serializer | undefined = undefined> extends Comman
    * If it ends with `redirect()` or `notFound()` of Next.js, each later call throws the same.
    *
    * Long numbers that another language has stored keep their digits: an integer comes back as a bigint, and a fraction
-   * as text. A key that has lost its id, such as `order-undefined`, throws a TypeError, unless `verbatimKey` is set.
+   * as text. A key that has lost its id, such as `order:undefined`, throws a TypeError, unless `verbatimKey` is set.
    *
    * @example
    * const { value, replayed } = await client.run(`pay:${order.id}`, (op) => bank.charge(op.id, order.cents), {
@@ -118,7 +118,7 @@ export class Client<S extends Serializer | undefined = undefined> extends Comman
     if (typeof key !== 'string' || key === '')
       throw new TypeError('The key of an operation must be text, and not empty');
     checkFunction('The operation', fn);
-    const settings = withSettings(this.settings, options, runOptionNames);
+    const settings = withSettings(this.settings, options, runOptionNames, 'warn');
     const functionOptions = functionOptionsOf(options, this.serializer);
     if (!options.verbatimKey) checkKey(key);
     if (typeof (options.label ?? '') !== 'string') throw new TypeError('label must be text');

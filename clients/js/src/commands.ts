@@ -183,7 +183,7 @@ export class Commands {
   }
 
   async dedupClaim(key: Bytes, leaseMs: number, options: ClaimOptions = {}): Promise<Claim> {
-    checkNames(options, ['retainMs', 'fingerprint', 'hold', 'label']);
+    checkNames(options, ['retainMs', 'fingerprint', 'hold', 'label'], 'warn');
     const attempt = newToken();
     // Only a claim with GRACE can be told `lapsed`.
     return this.#retry(key, (to, copies) => sendClaim(to, copies, key, leaseMs, attempt, options) as Promise<Claim>);
@@ -191,7 +191,7 @@ export class Commands {
 
   /** Returns false if the claim was lost. `retainMs` replaces that of the claim, and can be up to 400 days. */
   async dedupAccept(key: Bytes, token: string, result?: Bytes, options: { retainMs?: number } = {}): Promise<boolean> {
-    checkNames(options, ['retainMs']);
+    checkNames(options, ['retainMs'], 'warn');
     const args: Argument[] = result === undefined ? [] : ['RESULT', result];
     if (options.retainMs !== undefined) args.push('RETAIN', options.retainMs);
     return (await this.#retry(key, (to) => sendAsOwner(to, key, 'ACCEPT', token, ...args))) !== 'stale';

@@ -8,7 +8,9 @@ import type { HttpOptions } from './http/options.js';
 import type { Body } from './http/identity.js';
 import {
   headerLines,
+  headerNamesOf,
   hideAcceptEncoding,
+  hostOf,
   leasesWithoutClient,
   parsedBody,
   peekBody,
@@ -23,7 +25,7 @@ import { describeError, isNewFailure, type Thrown } from './thrown.js';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** With false, the route needs no key. With true, a PUT or DELETE that has a key is protected too. */
+    /** With false, the route needs no key. With true, a PUT or DELETE that has a key never runs unprotected. */
     idempotency?: boolean;
   }
 }
@@ -72,6 +74,8 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
     target: request.originalUrl,
     header: (name: string) => headerLines(request.raw, request.headers, name),
     sentHeader: (name: string) => sentLines(request.raw, name),
+    headerNames: () => headerNamesOf(request.raw, request.headers),
+    host: () => hostOf(request.headers),
     placement: request.routeOptions.config.idempotency ? { name: request.routeOptions.url ?? '' } : undefined,
   });
   const protects = (request: FastifyRequest) =>
@@ -79,12 +83,13 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
 
   app.addHook('preParsing', (request, reply, payload, done) => {
     if (!protects(request)) return done();
-    const body = peekBody(payload, guard.maxBodyBytes);
+    const mayPass = guard.mayPass(describe(request));
+    const body = peekBody(payload, guard.maxBodyBytes, mayPass);
     slots(request)[slot] = { body };
     // A body that cannot be read gets its answer at once, because the parser would fail first.
     body.then(
       () => done(),
-      () => begin(request, reply, done),
+      () => (mayPass ? done() : begin(request, reply, done)),
     );
   });
 
@@ -93,8 +98,8 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
     // A hook may have added an optional key after the body was parsed.
     const state = (slots(request)[slot] ??= protects(request) ? {} : null);
     if (!state) return done();
-    const body = (maxBytes: number): Body | Promise<Body> =>
-      state.body ?? (request.raw.readableDidRead ? parsedBody(request) : peekBody(request.raw, maxBytes));
+    const body = (maxBytes: number, mayPass: boolean): Body | Promise<Body> =>
+      state.body ?? (request.raw.readableDidRead ? parsedBody(request) : peekBody(request.raw, maxBytes, mayPass));
     const outer = toHeaderMap(reply.getHeaders());
     const incoming = Object.assign(describe(request), { request, body, left: () => reply.raw.destroyed });
     guard

@@ -12,12 +12,18 @@ export function warnOnce(message: string): void {
   warned.add(message);
 }
 
+/** What becomes of an unknown option. Options of a single call only `warn`, because a refusal could strand a payment. */
+export type IfUnknown = 'refuse' | 'warn';
+
 /**
- * Refuses an unknown option that resembles a real one, because an ignored `fingerPrint` would answer one call with the
- * value of another. Any other gets a warning, because programs pass objects that also serve other purposes.
- * With `strict`, it is refused too.
+ * Checks the names of options. One that resembles a real one is always refused, because an ignored `fingerPrint` would
+ * answer one call with the value of another.
  */
-export function checkNames<T extends object>(given: T, names: readonly (keyof T & string)[], strict = false): void {
+export function checkNames<T extends object>(
+  given: T,
+  names: readonly (keyof T & string)[],
+  ifUnknown: IfUnknown = 'refuse',
+): void {
   if (typeof given !== 'object' || given === null) {
     throw new TypeError(`The options must be an object, not ${given === null ? 'null' : `a ${typeof given}`}`);
   }
@@ -28,7 +34,7 @@ export function checkNames<T extends object>(given: T, names: readonly (keyof T 
     if (meant) throw new TypeError(`There is no option ${name}. Did you mean ${meant}?`);
     if (given[name] === undefined) continue;
     const message = `There is no option ${name} here. The options are ${names.join(', ')}`;
-    if (strict) throw new TypeError(message);
+    if (ifUnknown === 'refuse') throw new TypeError(message);
     warnOnce(`${message}. Hapax ignores ${name}`);
   }
 }

@@ -1,5 +1,5 @@
 import type { ErrorDetails } from './errors.js';
-import { checkNames, checkRange } from './options.js';
+import { checkNames, checkRange, type IfUnknown } from './options.js';
 
 /** After a crash or an error: `hold` waits for a reconciler or an operator, `lease` runs again, `strict` never does. */
 export type Mode = 'hold' | 'lease' | 'strict';
@@ -161,8 +161,9 @@ export function withSettings<T extends Settings>(
   base: Required<Settings>,
   given: T,
   names: readonly (keyof T & string)[] = settingNames,
+  ifUnknown?: IfUnknown,
 ): Required<Settings> {
-  checkNames(given, names);
+  checkNames(given, names, ifUnknown);
   const { mode = base.mode, prefix = base.prefix } = given;
   if (!['hold', 'lease', 'strict'].includes(mode)) throw new TypeError(`mode is ${mode}, not hold, lease or strict`);
   if (typeof prefix !== 'string') throw new TypeError('prefix must be text');

@@ -117,7 +117,7 @@ export interface FakeOperationOptions {
  * Calls a handler or processor directly. `fn` gets an operation, and inside it `operationOf` returns that for any request.
  *
  * @example
- * await withOperation(() => payHandler(req, res), { id: 'order-7' });
+ * await withOperation(() => payHandler(req, res), { id: 'order:7' });
  * await withOperation(async (op) => {
  *   await payProcessor(job, op);
  *   expect(op.released).toBe(false);
@@ -125,7 +125,7 @@ export interface FakeOperationOptions {
  */
 export function withOperation<T>(fn: (operation: FakeOperation) => T, options: FakeOperationOptions = {}): T {
   checkFunction('The first argument of withOperation', fn);
-  checkNames(options, ['id', 'fence', 'lost'], true);
+  checkNames(options, ['id', 'fence', 'lost']);
   const { id = 'test-operation', fence = 1, lost } = options;
   const reason = new OwnershipLostError(`This attempt no longer owns the operation ${id}`, {
     key: id,

@@ -13,7 +13,7 @@ import { decodeReply, encodeReply, maxResultBytes } from './stored.js';
  * import superjson from 'superjson';
  *
  * const client = new Client(redis, { serializer: superjson });
- * const { value } = await client.run('order-7', () => ({ cents: 500n, paidAt: new Date() }));
+ * const { value } = await client.run('order:7', () => ({ cents: 500n, paidAt: new Date() }));
  * value.paidAt.getTime();
  */
 export interface Serializer {

@@ -81,7 +81,11 @@ const programs = {
   async 'a function of Powertools under two names'(pay, keyPrefix) {
     const lambdaContext = { getRemainingTimeInMillis: () => patient.leaseMs };
     const config = new IdempotencyConfig({ lambdaContext });
-    const charge = makeIdempotent(pay, { persistenceStore: new HapaxPersistenceLayer(client), keyPrefix, config });
+    const charge = makeIdempotent(pay, {
+      persistenceStore: new HapaxPersistenceLayer(client, { mode: 'lease' }),
+      keyPrefix,
+      config,
+    });
     const chargeAgain = charge;
     await charge({ order: 7 });
     return chargeAgain({ order: 7 });

@@ -652,3 +652,36 @@ test('Request: the same object again is a repeat', async (t) => {
   const request = new Request('http://localhost/capture', { method: 'POST', headers: { 'idempotency-key': newKey() } });
   for (let i = 0; i < 2; i++) assert.equal(await (await handler(request)).json(), 1);
 });
+
+describe('a PUT that is too large passes with its whole body', () => {
+  const order = { note: 'x'.repeat(90_000) };
+  const put = (port, key, headers) => send(port, key, { method: 'PUT', body: JSON.stringify(order), headers });
+
+  // Behind express.json, only the parser has a limit. The wrapper for Request is always on its own route.
+  for (const name of ['Express 5', 'Express 4', 'Hono', 'Fastify']) {
+    test(name, async (t) => {
+      t.mock.method(process, 'emitWarning', () => {});
+      const [seen, key] = [[], newKey()];
+      const port = await stacks[name](
+        t,
+        connect(t),
+        { maxBodyBytes: 10 },
+        async (body) => (seen.push(body), { status: 201 }),
+      );
+      for (const headers of [{}, { 'transfer-encoding': 'chunked' }])
+        assert.equal((await put(port, key, headers)).status, 201);
+      assert.deepEqual(seen, [order, order]);
+    });
+  }
+
+  test('to a route with a higher limit, which protects it', async (t) => {
+    t.mock.method(process, 'emitWarning', () => {});
+    const protect = (maxBodyBytes) => idempotency(connect(t), { scope: 'shared', maxBodyBytes });
+    const app = express()
+      .use(protect(10))
+      .put('/pay', protect(100_000), express.json(), (req, res) => res.json(req.body));
+    const [port, key] = [await listening(t, app.listen(0, host)), newKey()];
+    const [first, retry] = [await put(port, key), await put(port, key)];
+    assert.deepEqual([JSON.parse(first.text), retry.replayed], [order, true]);
+  });
+});

@@ -323,8 +323,8 @@ describe('Powertools', () => {
   test('the base class has the methods that we replace, and calls _putRecord and _deleteRecord at once', async (t) => {
     for (const name of ['configure', 'saveInProgress', 'saveSuccess', 'deleteRecord', 'processExistingRecord'])
       assert.equal(typeof BasePersistenceLayer.prototype[name], 'function', name);
-    const layer = new HapaxPersistenceLayer(memoryClient());
-    layer.configure({ config: new IdempotencyConfig({}) });
+    const layer = new HapaxPersistenceLayer(memoryClient(), { mode: 'lease' });
+    layer.configure({ config: new IdempotencyConfig({}), keyPrefix: 'pay' });
     for (const [outer, inner] of Object.entries({ saveInProgress: '_putRecord', deleteRecord: '_deleteRecord' })) {
       const { mock } = t.mock.method(layer, inner, async () => {});
       const called = layer[outer]({ outer });
@@ -334,7 +334,10 @@ describe('Powertools', () => {
   });
 
   test("the stack shows whether Middy's middleware has called configure, and records read responseData", async () => {
-    const options = () => ({ persistenceStore: new HapaxPersistenceLayer(memoryClient()) });
+    const options = () => ({
+      persistenceStore: new HapaxPersistenceLayer(memoryClient(), { mode: 'lease' }),
+      keyPrefix: 'pay',
+    });
     const plain = makeIdempotent(async () => {}, options());
     await plain({ id: 1 }, context);
     assert.equal(await plain({ id: 1 }, context), undefined);

@@ -316,7 +316,8 @@ describe('Powertools', { concurrency: true }, () => {
   const config = (options) => new powertools.IdempotencyConfig({ eventKeyJmesPath: 'id', ...options });
   const wrap = (client, fn, options, layerOptions) =>
     powertools.makeIdempotent(fn, {
-      persistenceStore: new HapaxPersistenceLayer(client, layerOptions),
+      persistenceStore: new HapaxPersistenceLayer(client, { mode: 'lease', ...layerOptions }),
+      keyPrefix: 'pay',
       config: config(options),
     });
   const context = (remainingMs) => ({ getRemainingTimeInMillis: () => remainingMs });
@@ -331,8 +332,8 @@ describe('Powertools', { concurrency: true }, () => {
     assert.deepEqual(await pay({ id, amount: 5 }), first);
     await assert.rejects(pay({ id, amount: 6 }), powertools.IdempotencyValidationError);
 
-    const layer = new HapaxPersistenceLayer(client);
-    layer.configure({ config: config({ payloadValidationJmesPath: 'amount' }) });
+    const layer = new HapaxPersistenceLayer(client, { mode: 'lease' });
+    layer.configure({ keyPrefix: 'pay', config: config({ payloadValidationJmesPath: 'amount' }) });
     const record = await layer.getRecord({ id, amount: 5 });
     assert.deepEqual(
       [record.getResponse(), (await client.dedupInfo(`hapax:${record.idempotencyKey}`)).retain_ms],
@@ -427,7 +428,11 @@ describe('Powertools', { concurrency: true }, () => {
     const [id, started, done] = [newKey(), gate(), gate()];
     let runs = 0;
     const handler = middy(() => (runs++, started.open(), done), { timeoutEarlyInMillis: 0 }).use(
-      makeHandlerIdempotent({ persistenceStore: new HapaxPersistenceLayer(connect(t)), config: config() }),
+      makeHandlerIdempotent({
+        persistenceStore: new HapaxPersistenceLayer(connect(t), { mode: 'lease' }),
+        keyPrefix: 'pay',
+        config: config(),
+      }),
     );
     const first = handler({ id }, context(patient.leaseMs));
     await started;
@@ -461,7 +466,7 @@ describe('Powertools', { concurrency: true }, () => {
   }
 
   test('after an error, lease mode runs again and hold mode does not', async (t) => {
-    for (const mode of [undefined, 'hold']) {
+    for (const mode of ['lease', 'hold']) {
       const id = newKey();
       await assert.rejects(
         wrap(connect(t), () => Promise.reject(new Error('declined')), {}, { mode })({ id }),
@@ -469,7 +474,7 @@ describe('Powertools', { concurrency: true }, () => {
       );
       const next = wrap(connect(t), async () => 'ran', {}, { mode });
       await eventually(async () =>
-        assert.equal(await next({ id }).catch((error) => error.cause.name), mode ? 'OutcomeUnknownError' : 'ran'),
+        assert.equal(await next({ id }).catch((error) => error.cause.name), mode === 'hold' ? 'OutcomeUnknownError' : 'ran'),
       );
     }
   });

@@ -143,19 +143,19 @@ hapax.Client(redis.Redis.from_url("${server.url}"), timeout=60).run("long", lamb
       return (await exec(python, ['-c', program], { env })).stdout;
     };
     const goPort = await portOf(t, start(`${bin}/service`, [`${host}:${server.port}`]));
-    const inGo = async () => JSON.parse((await send(goPort, undefined, { path: '/run/order-7' })).text);
+    const inGo = async () => JSON.parse((await send(goPort, undefined, { path: '/run/order:7' })).text);
 
     for (const [first, second] of [
       [inPython, inJS],
       [inJS, inPython],
     ]) {
-      assert.equal(await first('docs/start/use-a-library.md'), 'charging order-7\nreceipt-42\n');
+      assert.equal(await first('docs/start/use-a-library.md'), 'charging order:7\nreceipt-42\n');
       assert.equal(await second('docs/start/use-a-library.md'), 'receipt-42\n');
       assert.deepEqual(await inGo(), ['receipt-42', true]);
-      await server.db.call('DELEX', 'hapax:order-7');
+      await server.db.call('DELEX', 'hapax:order:7');
     }
-    assert.deepEqual(await inGo(), [['go', 'order-7', 5], false]);
-    assert.equal(await inJS('clients/js/README.md'), "[ 'go', 'order-7', 5 ] true\n");
-    assert.equal(await inPython('clients/python/README.md'), "['go', 'order-7', 5] True\n");
+    assert.deepEqual(await inGo(), [['go', 'order:7', 5], false]);
+    assert.equal(await inJS('clients/js/README.md'), "[ 'go', 'order:7', 5 ] true\n");
+    assert.equal(await inPython('clients/python/README.md'), "['go', 'order:7', 5] True\n");
   });
 });

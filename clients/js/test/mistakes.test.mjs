@@ -121,7 +121,7 @@ for (const [name, start] of Object.entries(services)) {
       )(throws(failure()));
       await eventually(async () => (await got.again()).problem !== 'outcome-unknown');
       assert.equal((await got.again()).text, 'found');
-      assert.equal((await (await retrier(t))(throws(failure()))).status, name.startsWith('Express') ? 500 : 409);
+      assert.equal((await (await retrier(t))(throws(failure()))).status, 409);
     });
   });
 }
@@ -193,7 +193,20 @@ test('a misspelled option is refused before the claim, and other unknown propert
   assert.throws(() => new Client(server.db, { retentionMS: 1 }), /Did you mean retentionMs/);
   assert.throws(() => protect(t, forExpress, { canonicalJson: true }), /Did you mean canonicalJSON/);
   assert.throws(() => idempotent(client, never, { Key: never }), /Did you mean key/);
-  assert.throws(() => new HapaxPersistenceLayer(client, { reconcil: never }), /Did you mean reconcile/);
+  assert.throws(() => new HapaxPersistenceLayer(client, { mode: 'hold', reconcil: never }), /Did you mean reconcile/);
+});
+
+test('an unknown option is refused at the start', () => {
+  const client = new Client(server.db);
+  for (const start of [
+    (options) => new Client(server.db, options),
+    (options) => forExpress.idempotency(client, { scope: 'shared', ...options }),
+    (options) => idempotent(client, never, options),
+    (options) => new HapaxPersistenceLayer(client, { mode: 'hold', ...options }),
+  ]) {
+    assert.throws(() => start({ tenant: 7 }), /TypeError: There is no option tenant here/);
+    start({ tenant: undefined });
+  }
 });
 
 test('a wrong value of an option is refused before the claim', async (t) => {
@@ -203,6 +216,8 @@ test('a wrong value of an option is refused before the claim', async (t) => {
     { methods: 'POST' },
     { methods: ['POST, PUT'] },
     { replayHeaders: 'X-Cost' },
+    { compareExcept: 'X-Account-Id' },
+    { compareExcept: ['Accept'] },
     { key: 'id' },
     { key: never, header: 'Id' },
   ]) {

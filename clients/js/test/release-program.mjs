@@ -44,7 +44,8 @@ function work(error) {
 
 async function askRun(mode) {
   const run = (key, fingerprint, error) => async () => {
-    const { value, replayed } = await client.run(`${mode}-${key}`, () => work(error), { mode, fingerprint });
+    const options = { mode, fingerprint, verbatimKey: key === 'null' }; // hold-null looks like a lost id
+    const { value, replayed } = await client.run(`${mode}-${key}`, () => work(error), options);
     return [value, replayed];
   };
   const fingerprints = {

@@ -55,8 +55,6 @@ async function listen(t, server) {
 // `both`. `statusOf` is the error handler, which may also throw. `around` changes the handler's data.
 const withExpress = (express) => ({
   httpError: createError,
-  // Without a reconciler, Express has always stored the 5xx of an error. The handler does not run again.
-  storesErrorPages: true,
   start(t, { client, options, on, method, nested, handle, statusOf }) {
     const [app, router, protect] = [
       express().set('env', 'test'),
@@ -224,11 +222,11 @@ const throws = (error) => () => {
   throw error;
 };
 
-function httpCells({ httpError, storesErrorPages, hasClasses, hasSerializers, isAlwaysInside }) {
+function httpCells({ httpError, hasClasses, hasSerializers, isAlwaysInside }) {
   const plain = (where, request) => async (start) => resultOf(await start(where), request);
   const otherMethod = (method) => async (start) => {
     assert.equal(await plain({ method, on: 'handler' })(start), 'protects');
-    return plain({ method })(start);
+    assert.equal(await plain({ method })(start), 'protects');
   };
   const refusedCaller = (scope, status) => async (start) => {
     const shop = await start({ options: { scope } });
@@ -238,7 +236,7 @@ function httpCells({ httpError, storesErrorPages, hasClasses, hasSerializers, is
     for (const nested of hasClasses ? [false] : [false, true]) {
       const shop = await start({ first: throws(error), statusOf: status && (() => status), nested, ...more });
       const [one, again] = await shop.twice();
-      const isStored = one.status === 402 ? !isAlwaysInside : storesErrorPages && one.status >= 500;
+      const isStored = one.status === 402 && !isAlwaysInside;
       assert.deepEqual(
         [one.status, again.problem ?? again.status, shop.runs],
         [status ?? 500, isStored ? one.status : 'outcome-unknown', 1],
@@ -277,7 +275,7 @@ function httpCells({ httpError, storesErrorPages, hasClasses, hasSerializers, is
         runs.push(JSON.parse((await shop.send({ headers: { 'x-account': name } })).text).run);
       assert.deepEqual(runs, [1, 2, 1, 2]);
     },
-    // The adapter never chooses the caller. So it protects if the scope has the host, and otherwise warns.
+    // The adapter never chooses the caller. So it protects if the scope has the host, and otherwise refuses.
     async tenants(start) {
       const runsAt = async (options) => {
         const [shop, runs] = [await start({ options }), []];
@@ -289,8 +287,7 @@ function httpCells({ httpError, storesErrorPages, hasClasses, hasSerializers, is
         [await runsAt({ scope: (request) => `${header(request, 'host')} 1` }), warnings],
         [[1, 2, 1, 2], []],
       );
-      await runsAt({});
-      assertWarnsOnce();
+      assert.deepEqual(await runsAt({}), [1, undefined, 1, undefined]);
     },
     'missing-caller': refusedCaller(() => undefined, 403),
     'lost-id': refusedCaller((request) => `user:${request.userId}`, 403),
@@ -360,10 +357,31 @@ for (const [name, framework] of Object.entries(frameworks)) {
       test('an error handler that fails at a second bank frees no key', async (t) => {
         const where = { first: throws(new NothingDoneError()), statusOf: throws(new Error('the second bank')) };
         if (name === 'Hono') t.mock.method(console, 'error', () => {});
-        assert.deepEqual(await answers(t, where), [500, framework.storesErrorPages ? 500 : 'outcome-unknown']);
+        assert.deepEqual(await answers(t, where), [500, 'outcome-unknown']);
       });
     }
     if (!framework.isAlwaysInside) {
+      test('a refusal that is answered with 500 leaves no unknown outcome', async (t) =>
+        assert.deepEqual(
+          await answers(t, { first: throws(framework.httpError(400)), statusOf: () => 500 }),
+          [500, 500],
+        ));
+
+      test('a PUT that cannot be protected passes, unless the adapter is on its route', async (t) => {
+        const noCaller = { scope: () => undefined };
+        for (const [where, want] of [
+          [{ options: noCaller }, [201, 2, 1, 0]],
+          [{ options: { key: () => 'k' } }, [201, 2, 1, 0]],
+          [{ options: { methods: ['POST', 'PATCH'] } }, [201, 2, 0, 0]],
+          [{ options: noCaller, on: 'handler' }, [403, 0, 0, 2]],
+          [{ options: { scope: throws(Object.assign(new Error(), { code: 'ECONNRESET' })) } }, [503, 0, 0, 2]],
+        ]) {
+          const shop = await shopsOf(framework)(t)({ method: 'put', ...where });
+          const [, { status }] = await shop.twice();
+          assert.deepEqual([status, shop.runs, warnings.length, shop.logged.length], want);
+        }
+      });
+
       test('an error handler may turn one refusal into another', async (t) =>
         assert.deepEqual(
           await answers(t, { first: throws(framework.httpError(403)), statusOf: () => 401 }),
@@ -373,16 +391,22 @@ for (const [name, framework] of Object.entries(frameworks)) {
   });
 }
 
-test('NestJS warns of Idempotent on a provider', async () => {
-  class Wallet {
-    pay() {}
+test('NestJS does not start with Idempotent on a provider', async () => {
+  for (const method of [[], ['pay']]) {
+    class Wallet {
+      pay() {}
+    }
+    class Shop {}
+    const protect = Idempotent({ scope: 'shared' });
+    if (method.length === 0) protect(Wallet);
+    else protect(Wallet.prototype, 'pay', Object.getOwnPropertyDescriptor(Wallet.prototype, 'pay'));
+    nest.Injectable()(Wallet);
+    nest.Module({ providers: [Wallet, { provide: Client, useValue: new MemoryStore().client() }] })(Shop);
+    await assert.rejects(
+      NestFactory.createApplicationContext(Shop, { logger: false, abortOnError: false }),
+      new RegExp(`cannot protect ${['Wallet', ...method].join('.')}, .*client.run`),
+    );
   }
-  class Shop {}
-  Idempotent({ scope: 'shared' })(Wallet.prototype, 'pay', Object.getOwnPropertyDescriptor(Wallet.prototype, 'pay'));
-  nest.Injectable()(Wallet);
-  nest.Module({ providers: [Wallet, { provide: Client, useValue: new MemoryStore().client() }] })(Shop);
-  await (await NestFactory.createApplicationContext(Shop, { logger: false, abortOnError: false })).close();
-  assert.match(warnings.at(-1), /Wallet.pay runs unprotected/);
 });
 
 const server = await startServer();

@@ -47,7 +47,6 @@ const withExpress = (express, parseFirst) => (t, client, options, handle) => {
       })
       .catch(next);
   });
-  app.use((error, req, res, next) => (operationOf(req)?.outcomeUnknown(), next(error)));
   return listening(t, app.listen(0, host));
 };
 

@@ -44,6 +44,8 @@ async function ask(v, options, answer = { state: 'running' }) {
     method: v.method ?? 'POST',
     target: v.target ?? '/',
     header: (name) => headers.get(name) ?? [],
+    headerNames: () => [...headers.keys()],
+    host: () => '',
   };
   const reply = await guard.begin({ ...incoming, body: () => Buffer.from(v.body ?? '') }, new Map());
   return { ...terms, older, reply };

@@ -34,11 +34,10 @@ function assertWarning(pattern) {
 describe('keys', () => {
   const job = (data) => ({ id: newKey(), name: 'pay', data, timestamp: 1, queueQualifiedName: 'bull:q' });
 
-  const isAcceptedByV05 = (key) => /^null|.\[object/.test(key);
   const refused = [...withLostIds(table.keys.refused), 'order-undefined', 'pay_order:NaN:null'];
 
   test('a key that callers would share is refused', async () => {
-    for (const key of refused.filter((key) => !isAcceptedByV05(key))) {
+    for (const key of refused) {
       await assert.rejects(client.run(key, assert.fail), /in place of an id.*verbatimKey/, key);
       await assert.rejects(idempotent(client, assert.fail, { key: () => key })(job()), { name: 'UnrecoverableError' });
       assert.equal((await client.run(key, () => 1, { verbatimKey: true })).value, 1);
@@ -49,9 +48,9 @@ describe('keys', () => {
   });
 
   test('a key that has another id runs, with one warning', async () => {
-    for (const key of table.callers.accepted) await client.run(key, () => 1);
+    for (const key of [...table.callers.accepted, ...table.keys.accepted]) await client.run(key, () => 1);
     assert.deepEqual(warnings, []);
-    for (const key of [...withLostIds(table.keys.warned), ...refused.filter(isAcceptedByV05)]) {
+    for (const key of withLostIds(table.keys.warned)) {
       reset();
       await client.run(key, () => 1, { verbatimKey: true });
       assert.deepEqual(warnings, []);
@@ -106,17 +105,35 @@ test('callers', async () => {
 });
 
 test('one caller at two host names', async () => {
-  for (const [count, lists] of [table.hosts.silent, table.hosts.warned].entries()) {
-    for (const hosts of lists) {
-      assert.deepEqual(await sendTo(hosts, { scope: () => 1 }), [200, count], hosts.join());
+  for (const [status, pairs] of [
+    [200, table.hosts.replayed],
+    [422, table.hosts.refused],
+  ]) {
+    for (const hosts of pairs) {
+      assert.deepEqual(await sendTo(hosts, { scope: () => 1 }), [status, 0], hosts.join());
       assert.deepEqual(await sendTo(hosts, { scope: () => 1, route: () => '' }), [200, 0], hosts.join());
     }
   }
 });
 
 describe('Powertools', () => {
-  const options = (more) => ({ persistenceStore: new HapaxPersistenceLayer(client), keyPrefix: newKey(), ...more });
+  const options = (more) => ({
+    persistenceStore: new HapaxPersistenceLayer(client, { mode: 'lease' }),
+    keyPrefix: newKey(),
+    ...more,
+  });
   const wrap = (value, options) => makeIdempotent(async () => value, options);
+
+  test('needs a mode, and a keyPrefix before the function runs', async () => {
+    for (const given of [undefined, {}, { mode: 'strict' }])
+      assert.throws(() => new HapaxPersistenceLayer(client, given), /needs a mode.*'hold'.*'lease'/);
+    const without = () => options({ keyPrefix: undefined });
+    for (const handle of [
+      makeIdempotent(assert.fail, without()),
+      middy(assert.fail, { timeoutEarlyInMillis: 0 }).use(makeHandlerIdempotent(without())),
+    ])
+      await assert.rejects(async () => handle({ id: 'a' }, {}), /own keyPrefix.*AWS_LAMBDA_FUNCTION_NAME/);
+  });
 
   test('does not warn of retries, or of functions with their own prefix', async () => {
     const [keyPrefix, context] = [newKey(), { getRemainingTimeInMillis: () => patient.leaseMs }];

@@ -11,9 +11,14 @@ export interface Incoming<R> {
   sentTarget?: string;
   /** The lines of a header as the handler sees them. Each character is one byte. */
   header: (name: string) => string[];
+  /** The names of the headers, in any case, and perhaps more than once. */
+  headerNames(): string[];
+  /** The header Host, or what the protocol has in its place. */
+  host(): string;
   /** The lines as the client sent them, if earlier middleware can change them. v0.3 read these. */
   sentHeader?: (name: string) => string[];
-  body(maxBytes: number): Body | Promise<Body>;
+  /** With `mayPass`, the handler can still read a body that is too large. */
+  body(maxBytes: number, mayPass: boolean): Body | Promise<Body>;
   left(): boolean;
   /** Undefined if the adapter is on a whole application. */
   placement?: Placement;

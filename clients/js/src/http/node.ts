@@ -42,6 +42,13 @@ export function headerLines(raw: IncomingMessage, headers: Record<string, unknow
     .map((line) => (/[\u0100-\uffff]/.test(line) ? Buffer.from(line).toString('latin1') : line));
 }
 
+/** Returns the names of the headers for which `headerLines` has lines. */
+export const headerNamesOf = ({ rawHeaders = [] }: IncomingMessage, headers: object): string[] =>
+  Object.keys(headers).concat(rawHeaders.filter((_, i) => i % 2 === 0));
+
+/** HTTP/2 has `:authority` in place of Host. */
+export const hostOf = (headers: IncomingHttpHeaders): string => String(headers.host ?? headers[':authority'] ?? '');
+
 /** A request whose body a parser may have read. */
 export interface Parsed {
   headers: IncomingHttpHeaders;
@@ -103,15 +110,22 @@ export function hideAcceptEncoding({ headers }: IncomingMessage): () => void {
 }
 
 const peeked = Symbol('body');
+const putBackBytes = Symbol('the beginning of a body');
 
-/** Reads a body and puts it back, so that any parser can follow. */
-export async function peekBody(stream: Readable & { [peeked]?: Buffer }, maxBytes: number): Promise<Buffer> {
+type Peekable = Readable & { [peeked]?: Buffer; [putBackBytes]?: number };
+
+/**
+ * Reads a body and puts it back, so that any parser can follow. One that is too large is discarded, unless the request
+ * `mayPass` to its handler anyway.
+ */
+export async function peekBody(stream: Peekable, maxBytes: number, mayPass: boolean): Promise<Buffer> {
   if (stream[peeked]) return stream[peeked];
   // The event 'end' comes too late to put anything back, and no public property tells of the end earlier.
   const state = (stream as unknown as { _readableState: { ended: boolean } })._readableState;
   // A parser may have read an empty body already.
   if (state.ended && stream.readableLength === 0 && !stream.readableDidRead) return Buffer.alloc(0);
-  if (stream.readableDidRead || stream.readableFlowing) throw new Problem('unreadable-body');
+  const isWhole = !stream.readableDidRead || stream.readableLength >= (stream[putBackBytes] ?? Infinity);
+  if (!isWhole || stream.readableFlowing) throw new Problem('unreadable-body');
   const chunks: Buffer[] = [];
   let sizeBytes = 0;
   for (;;) {
@@ -122,7 +136,10 @@ export async function peekBody(stream: Readable & { [peeked]?: Buffer }, maxByte
       sizeBytes += chunk.length;
     }
     if (sizeBytes > maxBytes) {
-      stream.resume();
+      if (mayPass) {
+        stream.unshift(Buffer.concat(chunks));
+        stream[putBackBytes] = sizeBytes; // an inner middleware may have a higher limit
+      } else stream.resume();
       throw tooLarge(maxBytes);
     }
     if (state.ended && stream.readableLength === 0) break;

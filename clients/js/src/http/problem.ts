@@ -60,6 +60,10 @@ export const whyNotReplayable = [
 
 export const bodyNotStored = 'The operation ended with original_status. This service does not store its response.';
 
+export const ofAnotherStamp =
+  'An operation with this key exists, and it was for another account, action or host. If this is a retry, a new key ' +
+  'would run it twice: send the original request again, or ask the operator, whose log names what differs.';
+
 type Name = keyof typeof problems;
 
 const ownCodes: Record<string, Partial<Record<Name, string>>> = {

@@ -55,6 +55,8 @@ export const describe = (request: Request, placement?: Placement) => ({
   method: request.method,
   target: request.url,
   header: (name: string) => [request.headers.get(name)].filter((value) => value !== null),
+  headerNames: () => [...request.headers.keys()],
+  host: () => request.headers.get('host') ?? new URL(request.url).host,
 });
 
 /** Notes which origin may read a response of the application. */

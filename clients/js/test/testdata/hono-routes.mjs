@@ -4,7 +4,11 @@ import { idempotency } from '@hapaxkv/client/hono';
 import { MemoryStore } from '@hapaxkv/client/testing';
 import { Hono } from 'hono';
 
-const protect = idempotency(new MemoryStore().client({ leaseMs: 3_600_000 }), { scope: 'shared' });
+// With a function for the key, only middleware on its own route protects PUT and DELETE.
+const protect = idempotency(new MemoryStore().client({ leaseMs: 3_600_000 }), {
+  scope: 'shared',
+  key: (c) => c.req.header('idempotency-key'),
+});
 const runs = {};
 
 function count(c) {

@@ -108,7 +108,10 @@ const programs = {
   async Powertools() {
     const { makeIdempotent } = await import('@aws-lambda-powertools/idempotency');
     const { HapaxPersistenceLayer } = await import('@hapaxkv/client/powertools');
-    const handler = makeIdempotent(pay, { persistenceStore: new HapaxPersistenceLayer(client) });
+    const handler = makeIdempotent(pay, {
+      persistenceStore: new HapaxPersistenceLayer(client, { mode: 'lease' }),
+      keyPrefix: 'pay',
+    });
     const invocation = handler({ name }, { getRemainingTimeInMillis: () => 3_600_000 });
     // The kill stands for Lambda's freeze, which runs no listener.
     const freeze = (answer) => (console.log(`answered ${answer}`), process.kill(process.pid, 'SIGKILL'));

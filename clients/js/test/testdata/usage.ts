@@ -69,7 +69,10 @@ new Worker(
   'pay',
   idempotent(client, (job) => job.id),
 );
-makeIdempotent(async () => 1, { persistenceStore: new HapaxPersistenceLayer(client) });
+makeIdempotent(async () => 1, {
+  persistenceStore: new HapaxPersistenceLayer(client, { mode: 'lease' }),
+  keyPrefix: 'pay',
+});
 
 // Values keep their types.
 type Equal<A, B> = (<X>() => X extends A ? 1 : 2) extends <X>() => X extends B ? 1 : 2 ? true : false;

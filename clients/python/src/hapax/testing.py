@@ -159,7 +159,7 @@ class FakeOperation(Operation):
 def operation(id: str = "test-operation", *, fence: int = 1, lost: bool = False) -> Iterator[FakeOperation]:
     """Give this block a current operation, so that it can call a handler or a task directly.
 
-    >>> with hapax.testing.operation("order-7") as op:
+    >>> with hapax.testing.operation("order:7") as op:
     ...     pay(order)  # it calls hapax.current_operation()
     >>> assert not op.released
     """
