@@ -9,28 +9,24 @@ import { bin, eventually, exec, freePort, gate, host, libraries, patient, start,
 /** Hash tags in the first and in the second half of the slots. */
 const [low, high] = ['{b}', '{a}'];
 
-async function addGroup(t, size, first) {
-  const ports = [];
-  while (ports.length < size) ports.push(await freePort());
-  const flags = [
-    '--bind',
-    host,
-    '--cluster-enabled',
-    'yes',
-    '--cluster-nodes',
-    ports.map((p) => `${host}:${p}`).join(),
-  ];
+/** Starts groups of these sizes, which found a cluster or join the `earlier` nodes. Only the founder has slots. */
+async function addGroups(t, sizes, earlier = []) {
+  const lists = await Promise.all(sizes.map((length) => Promise.all(Array.from({ length }, freePort))));
+  const addresses = (ports) => ports.map((port) => `${host}:${port}`).join();
+  const all = [...earlier.map(({ port }) => port), ...lists.flat()];
+  const flags = ['--bind', host, '--cluster-enabled', 'yes', '--cluster-join', addresses(all)];
   flags.push('--dedup-grace-period', 0); // or a move would hide the unknown outcomes for a while
-  if (first) flags.push('--cluster-join', `${host}:${first[0].port}`);
-  const nodes = ports.map((port) => ({
-    ...start(`${bin}/server`, ['--port', port, '--dir', tempDir(), ...flags]),
-    port,
-    db: libraries.ioredis(t, port),
-  }));
-  t.after(() => nodes.forEach((node) => node.kill()));
-  const ready = new RegExp(`cluster_state:ok.*cluster_known_nodes:${size + (first?.length ?? 0)}`, 's');
-  for (const node of nodes) await eventually(async () => ready.test(await node.db.cluster('INFO')));
-  return nodes;
+  const groups = lists.map((ports) =>
+    ports.map((port) => ({
+      ...start(`${bin}/server`, ['--port', port, '--dir', tempDir(), '--cluster-nodes', addresses(ports), ...flags]),
+      port,
+      db: libraries.ioredis(t, port),
+    })),
+  );
+  t.after(() => groups.flat().forEach((node) => node.kill()));
+  const ready = new RegExp(`cluster_state:ok.*cluster_known_nodes:${all.length}`, 's');
+  for (const node of groups.flat()) await eventually(async () => ready.test(await node.db.cluster('INFO')));
+  return groups;
 }
 
 function move(slots, [{ port }]) {
@@ -59,7 +55,7 @@ async function search(client, prefix, limitMs = patient.storeTimeoutMs, found = 
 
 describe('two groups', { concurrency: true }, () => {
   test('operations run once while a group joins and slots move', async (t) => {
-    const first = await addGroup(t, 1);
+    const [first, spare] = await addGroups(t, [1, 1]); // a lone group admits no other
     for (const key of ['', 'order:7', '{a}b', 'a{}{b}', 'a{b', '}a{{b}}', 'ü', keyInSlot(Buffer.from('a{'), 77)])
       assert.equal(slotOf(key), await first[0].db.cluster('KEYSLOT', key));
     const [clients, searchers] = [await connect(t, first), await connect(t, first)];
@@ -80,7 +76,7 @@ describe('two groups', { concurrency: true }, () => {
       }),
     );
     t.after(() => (hasMoved = true));
-    const second = await addGroup(t, 1, first);
+    const [second] = await addGroups(t, [1], [...first, ...spare]);
     for (const [slots, to] of Object.entries({ '0-16383': second, '4000-16000': first, '15000-16383': second })) {
       await move(slots, to);
       const then = next;
@@ -104,8 +100,8 @@ describe('two groups', { concurrency: true }, () => {
   });
 
   test('the answers of one group do not hide that another hangs', async (t) => {
-    const first = await addGroup(t, 3);
-    await move('8192-16383', await addGroup(t, 1, first));
+    const [first, second] = await addGroups(t, [3, 1]);
+    await move('8192-16383', second);
     const [clients, searchers] = [await connect(t, first), await connect(t, first)];
     await leaveUnknown(clients[0], [`stuck${low}`, `stuck${high}`]);
     const leader = await eventually(async () => {

@@ -474,7 +474,10 @@ describe('Powertools', { concurrency: true }, () => {
       );
       const next = wrap(connect(t), async () => 'ran', {}, { mode });
       await eventually(async () =>
-        assert.equal(await next({ id }).catch((error) => error.cause.name), mode === 'hold' ? 'OutcomeUnknownError' : 'ran'),
+        assert.equal(
+          await next({ id }).catch((error) => error.cause.name),
+          mode === 'hold' ? 'OutcomeUnknownError' : 'ran',
+        ),
       );
     }
   });
