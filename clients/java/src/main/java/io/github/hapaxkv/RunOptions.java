@@ -171,8 +171,8 @@ public final class RunOptions<T> {
     }
 
     /**
-     * Turns off the check for keys that look like mistakes. With the check, {@code pay:null} is
-     * refused, and {@code 7:null} and {@code pay:[B@749d7c01} get one warning.
+     * Turns off the check for keys that look like mistakes. With the check, {@code pay:null} and
+     * {@code pay:[B@749d7c01} are refused, and {@code pay:7:coupon:null} gets one warning.
      */
     public Builder<T> verbatimKey() {
       verbatimKey = true;

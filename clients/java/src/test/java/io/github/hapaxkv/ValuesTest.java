@@ -13,11 +13,13 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
+import java.nio.file.Files;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
@@ -202,19 +204,56 @@ class ValuesTest {
         hapax.run("null", NONE, options(Mode.HOLD).verbatimKey().build(), Operation::id).value());
   }
 
+  private static List<String> keysOf(String path) throws IOException {
+    JsonNode table =
+        JSON.readTree(Files.readString(Kit.ROOT.resolve("conformance/testdata/situations.json")));
+    List<String> keys = new ArrayList<>();
+    for (JsonNode form : table.requiredAt(path)) {
+      for (JsonNode word : table.requiredAt("/callers/words/java")) {
+        keys.add(form.asString().replace("$", word.asString()));
+      }
+    }
+    return keys;
+  }
+
   @Test
-  void anArrayInAKeyGetsOneWarning() {
+  void aKeyWithALostIdOrAnAddressNeedsVerbatimKey() throws Exception {
+    List<String> keys = keysOf("/keys/refused");
+    keys.addAll(keysOf("/keys/addresses/java"));
+    for (Object array : List.of(new byte[1], new char[1], new String[1])) {
+      keys.add("pay:" + array);
+    }
+    var store = new MemoryStore();
+    try (Hapax client = Hapax.create(store)) {
+      for (String key : keys) {
+        var refusal =
+            assertThrows(
+                IllegalArgumentException.class,
+                () -> client.run(key, NONE, DEFAULTS, Kit::mustNotRun),
+                key);
+        assertTrue(refusal.getMessage().contains("verbatimKey()"), key);
+        client.run(key, NONE, options(Mode.HOLD).verbatimKey().build(), Operation::id);
+        // The option leaves the record's name as it is, so a retry finds an earlier release's.
+        assertEquals("accepted", Wire.text(Kit.info(store, key).get("state")), key);
+      }
+    }
+  }
+
+  @Test
+  void aKeyWithAnotherIdRuns() throws IOException {
     try (var warnings = new Warnings()) {
-      for (String key : List.of("pay:[7]", "mail:[Bob@example.com]", "mail:B@a.example")) {
+      List<String> keys = keysOf("/keys/accepted");
+      keys.addAll(keysOf("/callers/accepted"));
+      keys.addAll(List.of("pay:[7]", "mail:[Bob@example.com]", "mail:B@a.example"));
+      for (String key : keys) {
         hapax.run(key, NONE, DEFAULTS, Operation::id);
       }
-      hapax.run("[B@7", NONE, options(Mode.HOLD).verbatimKey().build(), Operation::id);
       warnings.expectNone();
-      for (Object array : List.of(new byte[1], new char[1], new String[1])) {
+      for (String key : keysOf("/keys/warned")) {
         try (Hapax client = Hapax.create(new MemoryStore())) {
-          client.run("pay:" + array, NONE, DEFAULTS, Operation::id);
-          client.run("mail:" + array, NONE, DEFAULTS, Operation::id);
-          warnings.expectOne("Each retry then gets a new key");
+          client.run(key, NONE, DEFAULTS, Operation::id);
+          client.run(key, NONE, DEFAULTS, Kit::mustNotRun);
+          warnings.expectOne("verbatimKey()");
         }
       }
     }
