@@ -58,13 +58,32 @@ final class Clients {
     while (ports.size() < size) {
       ports.add(Server.freePort());
     }
+    return startGroup(ports, flags);
+  }
+
+  /** Starts a cluster of two groups, each with one node. The first has all slots. */
+  List<Server> startTwoGroups() throws Exception {
+    List<Integer> ports = List.of(Server.freePort(), Server.freePort());
+    String join = nodeList(ports);
+    List<Server> nodes = new ArrayList<>();
+    for (int port : ports) {
+      nodes.addAll(startGroup(List.of(port), "--cluster-enabled", "yes", "--cluster-join", join));
+    }
+    for (Server node : nodes) {
+      Kit.await(() -> node.says("cluster_groups:2", "CLUSTER", "INFO"));
+      Kit.await(() -> node.says("cluster_state:ok", "CLUSTER", "INFO"));
+    }
+    return nodes;
+  }
+
+  private static String nodeList(List<Integer> ports) {
+    return ports.stream().map(port -> Kit.HOST + ":" + port).collect(Collectors.joining(","));
+  }
+
+  private List<Server> startGroup(List<Integer> ports, String... flags) throws Exception {
     var all = new ArrayList<>(List.of(flags));
     Collections.addAll(
-        all,
-        "--cluster-secret",
-        "a-secret-between-the-nodes",
-        "--cluster-nodes",
-        ports.stream().map(port -> Kit.HOST + ":" + port).collect(Collectors.joining(",")));
+        all, "--cluster-secret", "a-secret-between-the-nodes", "--cluster-nodes", nodeList(ports));
     List<Server> nodes = new ArrayList<>();
     for (int port : ports) {
       nodes.add(keep(new Server(port, PASSWORD, all.toArray(String[]::new))));

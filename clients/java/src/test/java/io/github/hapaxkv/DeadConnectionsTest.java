@@ -141,12 +141,9 @@ class DeadConnectionsTest {
 
   @Test
   void aFirewallThatForgetsAllNodesCostsOneTry() throws Exception {
-    Server first = clients.startGroup(1, "--cluster-enabled", "yes").get(0);
-    await(() -> first.says("cluster_state:ok", "CLUSTER", "INFO"));
-    String join = HOST + ":" + first.port;
-    Server second =
-        clients.startGroup(1, "--cluster-enabled", "yes", "--cluster-join", join).get(0);
-    await(() -> second.says("cluster_groups:2", "CLUSTER", "INFO"));
+    List<Server> groups = clients.startTwoGroups();
+    Server first = groups.get(0);
+    Server second = groups.get(1);
     Object group = send(second.admin, "CLUSTER", "MYSHARDID");
     await(() -> first.says("8191", "CLUSTER", "MOVESLOTS", 0, 8191, group));
     await(() -> first.says("MOVED", "EXISTS", "b") && second.says("0", "EXISTS", "b"));

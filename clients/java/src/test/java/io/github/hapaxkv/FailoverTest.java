@@ -63,9 +63,8 @@ class FailoverTest {
 
   @Test
   void operationsFollowTheirSlotsToANewGroup() throws Exception {
-    List<Server> first = clients.startGroup(1, "--cluster-enabled", "yes");
+    List<Server> first = clients.startTwoGroups(); // a lone group admits no other
     Server source = first.get(0);
-    await(() -> source.says("cluster_state:ok", "CLUSTER", "INFO"));
     for (Library library : Library.values()) {
       startApplication(clients.cluster(library, first, PASSWORD));
     }
@@ -75,8 +74,8 @@ class FailoverTest {
             .get(0);
     await(
         () ->
-            source.says("cluster_groups:2", "CLUSTER", "INFO")
-                && target.says("cluster_groups:2", "CLUSTER", "INFO"));
+            source.says("cluster_groups:3", "CLUSTER", "INFO")
+                && target.says("cluster_groups:3", "CLUSTER", "INFO"));
     Object group = send(target.admin, "CLUSTER", "MYSHARDID");
     runThrough(() -> await(() -> source.says("8191", "CLUSTER", "MOVESLOTS", 0, 8191, group)));
     assertNotEquals(0L, send(target.admin, "DBSIZE"));
