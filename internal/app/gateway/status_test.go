@@ -129,6 +129,7 @@ func TestAStatusFindsTheRecordOfARetry(t *testing.T) {
 	require.NoError(t, err)
 	r := httptest.NewRequest(http.MethodPost, "/pay", nil)
 	r.Header.Set("Idempotency-Key", "older")
+	r.Header.Set("Stripe-Account", "a")
 	older(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(httptest.NewRecorder(), r)
 	g.statusOf("older", "Stripe-Account: a").is(t, 200, `"status":200`)
 }
