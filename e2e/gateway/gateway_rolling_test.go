@@ -63,8 +63,8 @@ type member struct {
 
 func runFleet(t *testing.T, store string, stopStore, startStore func()) {
 	f := &fleet{t: t, service: harness.NewCountingService(t), store: store, program: harness.HapaxProgram(t), paths: []string{"/pay", "/hook"}}
-	f.file = harness.WriteRoutes(t, fmt.Sprintf("upstream: %q, scope: shared", f.service.URL),
-		fmt.Sprintf("upstream: %q, path: /hook, webhook: github, secret-env: SECRET, inbox: true", f.service.URL))
+	f.file = harness.WriteRoutes(t, fmt.Sprintf("upstream: %q, service: shop, scope: shared", f.service.URL),
+		fmt.Sprintf("upstream: %q, service: shop, path: /hook, webhook: github, secret-env: SECRET, inbox: true", f.service.URL))
 	f.members = [2]*member{f.startMember(), f.startMember()}
 	finish := f.load()
 	defer finish()

@@ -21,18 +21,25 @@ LOW, HIGH = "{b}", "{a}"  # hash tags in the first and in the second half of the
 
 
 @pytest.fixture
-def add_group(tmp_path):
+def add_groups(tmp_path):
+    """The first call founds a cluster, which takes two groups. Its first group has all slots."""
+    ports = []
     with contextlib.ExitStack() as stack:
 
-        def add(first=None):
-            port = free_port()
+        def start(port):
             flags = ["--cluster-enabled", "yes", "--cluster-nodes", cluster_nodes(port)]
             flags += ["--dedup-grace-period", "0"]  # or a move would hide the unknown outcomes for a while
-            flags += ["--cluster-join", cluster_nodes(first.port)] if first else []
-            node = stack.enter_context(Server(tmp_path / str(port), *flags, port=port))
-            eventually(lambda: len(node.ask("CLUSTER", "NODES").splitlines()) == 1 + bool(first), [redis.RedisError])
-            eventually(lambda: node.ask("CLUSTER", "SLOTS"), [redis.RedisError])
-            return node
+            flags += ["--cluster-join", cluster_nodes(*ports)]
+            return stack.enter_context(Server(tmp_path / str(port), *flags, port=port))
+
+        def has_joined(node):
+            return len(node.ask("CLUSTER", "NODES").splitlines()) == len(ports) and node.ask("CLUSTER", "SLOTS")
+
+        def add(count):
+            ports.extend(free_port() for _ in range(count))
+            nodes = [start(port) for port in ports[-count:]]
+            eventually(lambda: all(map(has_joined, nodes)), [redis.RedisError])
+            return nodes
 
         yield add
 
@@ -58,8 +65,8 @@ def test_the_slot_of_a_key():
         assert slot_of(key) == redis.crc.key_slot(key)
 
 
-def test_operations_run_once_while_a_group_joins_and_slots_move(library, wrap, add_group, clock):
-    first = add_group()
+def test_operations_run_once_while_a_group_joins_and_slots_move(library, wrap, add_groups, clock):
+    first, _ = add_groups(2)
     client, other = wrap(connect(library, first)), hapax.Client(connect(redis, first), timeout=TIMEOUT)
     runs, numbers, stop = collections.Counter(), itertools.count(), threading.Event()
 
@@ -72,7 +79,7 @@ def test_operations_run_once_while_a_group_joins_and_slots_move(library, wrap, a
             assert client.execute_once("INCR", f"count{n}") == 1
 
     def grow_and_shrink(op):
-        second = add_group(first)
+        (second,) = add_groups(1)
         for slots, to in ("8192-16383", second), ("0-8191", second), ("4000-16000", first), ("15000-16383", second):
             move(slots, to)
             then = len(runs)
@@ -105,9 +112,9 @@ def test_operations_run_once_while_a_group_joins_and_slots_move(library, wrap, a
             refused.result()
 
 
-def test_a_group_that_hangs_holds_up_only_its_own_keys(add_group, clock):
-    first = add_group()
-    move("8192-16383", add_group(first))
+def test_a_group_that_hangs_holds_up_only_its_own_keys(add_groups, clock):
+    first, second = add_groups(2)
+    move("8192-16383", second)
     client = hapax.Client(connect(redis, first, max_connections=1), timeout=HOUR)
     searcher = hapax.Client(connect(redis, first), timeout=TIMEOUT)
     leave_unknown(searcher, ["stuck" + LOW, "stuck" + HIGH])
