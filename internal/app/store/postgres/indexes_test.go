@@ -83,7 +83,6 @@ func newRoute(s *scene, knownEvents int) {
 			b.IDs(inbox.Filter{State: inbox.Waiting}, 100)
 			b.IDs(inbox.Filter{State: inbox.Running}, 100)
 		}},
-		{"merge", func(string) { require.NoError(s, b.MergeLanes(s.Context(), b.Route)) }},
 		{"drop", func(id string) { apply(inbox.Drop, inbox.Waiting, id+":line") }},
 		{"tidy", func(string) {
 			_, err := b.Tidy(s.Context(), b.Route, time.Since(time.UnixMicro(1e14)))
