@@ -1,0 +1,63 @@
+package digest
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
+)
+
+// parsedNumber is the definition of canonicalNumber, from which stored fingerprints come.
+func parsedNumber(token string) string {
+	f, err := strconv.ParseFloat(token, 64)
+	if err != nil || decimalOf(token) != decimalOf(ecmaNumber(f)) {
+		return ""
+	}
+	return ecmaNumber(f)
+}
+
+func TestNumbersAtTheEndsOfTheRangeKeepTheirForm(t *testing.T) {
+	tokens := []string{
+		"5e-324", "-5E-324", "4e-324", "2e-324", "3e-324", "9e-325", "1e-323", "4.9406564584124654e-324", "0.5e-323", "0e-400",
+		"2.225073858507201e-308", "2.2250738585072014e-308", "2.9999999999999997e-308", "3e-308", "4.450147717014403e-308",
+		"1e308", "1.7976931348623157e308", "1.7976931348623158e308", "1.8e308", "1e309", "1e9223372036854775807",
+		"10e9223372036854775807", "0.1e-9223372036854775808", "5" + strings.Repeat("0", 900) + "e-1224",
+		"0." + strings.Repeat("0", 323) + "5", "1" + strings.Repeat("0", 308),
+	}
+	random := rand.New(rand.NewPCG(testsize.Seed(t), 0))
+	for range testsize.Of(5_000, 500_000) {
+		tiny := math.Float64frombits(random.Uint64() >> (10 + random.IntN(54)))
+		huge := math.Float64frombits(math.Float64bits(math.MaxFloat64) - random.Uint64()>>(10+random.IntN(54)))
+		digits := 1 + random.Uint64()>>random.IntN(64)
+		tokens = append(tokens, ecmaNumber(tiny), ecmaNumber(-tiny), ecmaNumber(huge),
+			fmt.Sprint(digits, "e-", 305+random.IntN(40)), fmt.Sprint(digits, "e", 288+random.IntN(25)))
+	}
+	for _, token := range tokens {
+		got, ok := canonicalNumber(token)
+		if !ok {
+			got = ""
+		}
+		require.Equal(t, parsedNumber(token), got, token)
+	}
+}
+
+func TestAnExactNumberDoesNotGrow(t *testing.T) {
+	zeros := func(n int) string { return strings.Repeat("0", n) }
+	for token, want := range map[string]string{
+		"1e999": "1e999", "10E+998": "1e999", "-1.5e999": "-15e998", "1e-999": "1e-999", "1e20": "1" + zeros(20),
+		"9007199254740993": "9007199254740993", "1" + zeros(999): "1" + zeros(999),
+		"123456789012345678901e27": "123456789012345678901" + zeros(27), "123456789012345678901e28": "123456789012345678901e28",
+	} {
+		got, ok := ExactJSON([]byte(token))
+		require.True(t, ok, token)
+		require.Equal(t, want, string(got), token)
+	}
+	inRun, _ := exactNumber("1e999")
+	require.Equal(t, "1"+zeros(999), inRun, "the other languages write a bigint so")
+}
