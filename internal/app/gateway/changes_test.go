@@ -62,7 +62,6 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		return g.do("POST /pay", `{"id":"k","other":"o","at":1}`, asJSON, "Host: shop", "Idempotency-Key: k", "Request-Id: r",
 			"User: ann", "Login: ann", "Tenant: acme", "Stripe-Account: acct_1")
 	}
-	payGzipped := func(g *running) answer { return g.callGzipped("k", gzipAt(1, "book"), ann) }
 	hook := func(g *running) answer {
 		return g.do("POST /pay", `{"id":"e"}`, append(signed("d", `{"id":"e"}`), "Host: shop")...)
 	}
@@ -116,7 +115,6 @@ func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
 		{"key-from", perUser, byDigest, pay, getsAnotherID},
 		{"compare-headers", byDigest, byDigest + ", compare-headers: Tenant", pay, runsAgain},
 		{"compare-except", byDigest, byDigest + ", compare-except: 'body:at'", pay, runsAgain},
-		{"grpc-rules", byDigest, byDigest + ", grpc-rules: true", payGzipped, runsAgain},
 
 		{"mode", shared, shared + ", mode: lease", pay, keepsItsMode},
 		{"mode", shared + ", mode: lease", shared, pay, keepsItsMode},

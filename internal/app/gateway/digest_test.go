@@ -58,7 +58,7 @@ func TestTheSameRequestOfTheSameCallerIsARetry(t *testing.T) {
 
 func TestADigestIgnoresTheFormOfTheBody(t *testing.T) {
 	t.Parallel()
-	g := start(t, newService(t, nil), oneRoute(byDigest+", grpc-rules: true, compare-except: 'form:csrf'"))
+	g := start(t, newService(t, nil), oneRoute(byDigest+", compare-except: 'form:csrf'"))
 	g.do("POST /", `{"a":1,"b":2}`, ann, asJSON).is(t, 201, "run 1")
 	g.do("POST /", `{"b": 2, "a": 1}`, ann, asJSON).is(t, 201, "run 1")
 	for _, boundary := range []string{"first", "second"} {
@@ -73,6 +73,19 @@ func TestADigestIgnoresTheFormOfTheBody(t *testing.T) {
 	g.do("POST /", `{"id":1234567890123456789,"a":1}`, ann, asJSON).is(t, 201, "run 5")
 	g.do("POST /", `{"a":1,"id":1234567890123456789}`, ann, asJSON).is(t, 201, "run 5")
 	g.do("POST /", `{"a":1,"id":1234567890123456788}`, ann, asJSON).is(t, 201, "run 6")
+}
+
+func TestGRPCRulesChangeNoDigest(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	g := start(t, s, oneRoute(byDigest))
+	g.callGzipped("k", gzipAt(1, "book"), ann).is(t, 201, "run 1")
+	g.reload(s, oneRoute(byDigest+", grpc-rules: true"))
+	until(t, func() bool {
+		require.NotContains(t, g.out.String(), "confirm-change")
+		return g.current.Load().firstRoute().GRPCRules
+	})
+	g.callGzipped("k", gzipAt(2, "book"), ann).is(t, 201, "run 1")
 }
 
 func TestNoKeyNamesTheRecordOfADigest(t *testing.T) {
