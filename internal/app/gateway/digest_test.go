@@ -61,7 +61,7 @@ func TestADigestIgnoresTheFormOfTheBody(t *testing.T) {
 	g := start(t, newService(t, nil), oneRoute(byDigest+", compare-except: 'form:csrf'"))
 	g.do("POST /", `{"a":1,"b":2}`, ann, asJSON).is(t, 201, "run 1")
 	g.do("POST /", `{"b": 2, "a": 1}`, ann, asJSON).is(t, 201, "run 1")
-	for _, boundary := range []string{"first", "second"} {
+	for _, boundary := range []string{"first", "second", "----=_Part_0_17", "=====42==", "a/b:c?", "d (e)"} {
 		const form = "--B\r\nContent-Disposition: form-data; name=\"csrf\"\r\n\r\nof B\r\n" +
 			"--B\r\nContent-Disposition: form-data; name=\"text\"\r\n\r\nhi\r\n--B--\r\n"
 		g.do("POST /", strings.ReplaceAll(form, "B", boundary), ann, "Content-Type: multipart/form-data; boundary="+boundary).is(t, 201, "run 2")
@@ -73,6 +73,23 @@ func TestADigestIgnoresTheFormOfTheBody(t *testing.T) {
 	g.do("POST /", `{"id":1234567890123456789,"a":1}`, ann, asJSON).is(t, 201, "run 5")
 	g.do("POST /", `{"a":1,"id":1234567890123456789}`, ann, asJSON).is(t, 201, "run 5")
 	g.do("POST /", `{"a":1,"id":1234567890123456788}`, ann, asJSON).is(t, 201, "run 6")
+}
+
+func TestAMalformedBoundaryHidesNoContent(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), fileOf(byDigest+", path: /say", perUser+", path: /pay"))
+	send := func(path, kind, boundary, text string) answer {
+		body := "--" + boundary + "\r\nContent-Disposition: form-data; name=\"text\"\r\n\r\n" + text + "\r\n--" + boundary + "--\r\n"
+		return g.do("POST "+path, body, ann, "Idempotency-Key: k", "Content-Type: "+kind+"; boundary="+boundary)
+	}
+	const related = "Multipart/Related; type=application/xop+xml"
+	send("/say", related, "one", "hi").is(t, 201, "run 1")
+	send("/say", related, "two", "hi").is(t, 201, "run 1")
+	send("/say", related, "=a", "=a").is(t, 201, "run 2")
+	send("/say", related, "=b", "=b").is(t, 201, "run 3")
+	send("/say", "text/plain", "=a", "hi").is(t, 201, "run 4")
+	send("/pay", related, "=a", "hi").is(t, 201, "run 5")
+	send("/pay", related, "=b", "hi").is(t, 422, "key-reused") // the store has such fingerprints for up to 30 days
 }
 
 func TestGRPCRulesChangeNoDigest(t *testing.T) {

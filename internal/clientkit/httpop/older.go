@@ -42,7 +42,7 @@ func (c *Claim) FindOlder() (found bool, _ error) {
 // FirstFingerprintOf returns a request's fingerprint in v0.1, or "" if that cannot differ from today's. That release
 // compared multipart bodies byte by byte, and ignored the query that the client had sent if an outer handler changed it.
 func (c *Naming) FirstFingerprintOf(r *http.Request, body []byte) string {
-	sent, kind := sentURL(r), kindOf(r.Header.Get("Content-Type"))
+	sent, kind := sentURL(r), c.kindOf(r.Header.Get("Content-Type"))
 	if c.OwnFingerprint != nil || len(kind.boundary) == 0 && sameQuery(sent.RawQuery, r.URL.RawQuery) {
 		return ""
 	}
