@@ -92,6 +92,45 @@ func TestAMalformedBoundaryHidesNoContent(t *testing.T) {
 	send("/pay", related, "=b", "hi").is(t, 422, "key-reused") // the store has such fingerprints for up to 30 days
 }
 
+func TestAnotherVersionOrPartIsAnotherRequest(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	g := start(t, s, oneRoute(byDigest))
+	for i, headers := range [][]string{
+		{"Next-Action: a"},
+		{`If-Match: "1"`}, {`If-Match: "2"`},
+		{"Content-Range: bytes 0-1/4"}, {"Content-Range: bytes 2-3/4"},
+		{"Upload-Offset: 0"}, {"Upload-Offset: 2"},
+		{"Upload-Offset: 2", `If-Match: "2"`},
+	} {
+		for range 2 {
+			g.do("PATCH /file", "00", append(headers, ann)...).is(t, 201, fmt.Sprint("run ", i+1))
+		}
+	}
+	g.do("PATCH /file", "00", ann, "Next-Action: b").is(t, 422, "key-reused")
+	g.requireNothingMissed()
+
+	withKeys := start(t, s, oneRoute(perUser))
+	withKeys.pay("k", ann, `If-Match: "1"`).is(t, 201, "run 9")
+	withKeys.pay("k", ann, `If-Match: "2"`).is(t, 201, "run 9")
+}
+
+// The ids are those that v0.14 gives.
+func TestADigestKeepsItsStoredID(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	g := start(t, s, fileOf(byCookie+", path: /say", byCookie+", path: /put, compare-headers: [If-Match, Api-Version]"))
+	for _, c := range []struct{ id, path, body, header string }{
+		{"4b3a3f11d063504a79913c634b47ebe10ff9284b509e5d21b3e28bbddcd7ed19", "/say", `{"b":[5e-324,1e20,12345678901234567890e5],"a":1e-999}`, asJSON},
+		{"3111976919265d0b83688e8968224af2b7ef2be9b104c09368a642ed3987481b", "/say", "--=b\r\n\r\nhi\r\n--=b--\r\n", `Content-Type: multipart/mixed; boundary="=b"`},
+		{"d4c8771ef8be37b3b49da97fbe4ce917d0c5b7a26f186cd7b6ddbaa274481d31", "/say", "hi", "Next-Action: a"},
+		{"7374dc86dc6587ffd8395fabeb641d510309f9ec3ffbd442944b3de3e0e5659e", "/put", "hi", `If-Match: "1"`},
+	} {
+		g.do("POST "+c.path, c.body, c.header, "Host: shop", "Cookie: sidC1=a; sid=hidden-of-ann-16; sid.x=b; sid2=c").is(t, 201, "run")
+		require.Equal(t, c.id, s.last.Load().Header.Get(operationHeader), c)
+	}
+}
+
 func TestGRPCRulesChangeNoDigest(t *testing.T) {
 	t.Parallel()
 	s := newService(t, nil)

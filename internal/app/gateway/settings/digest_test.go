@@ -36,6 +36,7 @@ func TestWhatFitsADigestAndItsScopes(t *testing.T) {
 		byDigest + ", unknown-retention: 10s":       "at least as long as retention",
 		byDigest + ", compare-except: digest":       "compare-except must be body:FIELD",
 
+		byDigest + ", compare-except: 'header:if-match'":                     "which key-from: digest always compares",
 		"scope: authorization, retention: 1m, key-from: 'header:Key|digest'": "cannot have digest beside another source",
 
 		"scope: 'cookie:sid'":                      "cookie:NAME is only for key-from: digest",
