@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -271,14 +272,39 @@ func TestACookieNamesTheCaller(t *testing.T) {
 		say(other).is(t, 201, fmt.Sprint("run ", i+2))
 	}
 	for _, missing := range []string{
-		"", "sid=", "sid", "Sid=" + annsID, "xsid=" + annsID, "sid=chunks-2; sidC1=" + annsID, "sid=" + annsID[:15],
+		"", "sid=", "sid", "Sid=" + annsID, "xsid=" + annsID, "sidC1=" + annsID, "sid=" + annsID[:15],
 		`sid="` + annsID[:15] + `"`, "sid=chunks-2; sid=chunks-2",
+		"sid=e30=; sid.sig=" + annsID, "sid.0=short", "sid.=" + annsID, "sid.0x=" + annsID,
 	} {
 		require.Empty(t, say(missing).is(t, 403, "unknown-caller").header["Www-Authenticate"])
 	}
 	g.do("POST /say", "hi", "Cookie: sid="+annsID, "Connection: Cookie").is(t, 403, "unknown-caller") // the service would not get it
 	g.logged("the cookie sid is missing")
 	require.Len(t, g.operationsOf(annsID), 1)
+}
+
+func TestTheSignatureAndThePartsOfACookieNameTheCallerToo(t *testing.T) {
+	t.Parallel()
+	const session, first = "sid=eyJ1c2VySWQiOjE3fQ==", "the-same-for-all-users"
+	g := start(t, newService(t, nil), oneRoute(byCookie))
+	for i, cookies := range [][]string{
+		{session, "sid.sig=real"},
+		{session},
+		{session, "sid.sig=guessed"},
+		{"sid.0=" + first, "sid.1=ann"},
+		{"sid.0=" + first, "sid.1=bob"},
+		{"sid.0=" + first},
+		{"sid.0=" + first, "sid.1=ann", session},
+		{"sid=chunks-2", "sidC1=" + first, "sidC2=ann"},
+		{"sid=chunks-2", "sidC1=" + first, "sidC2=bob"},
+	} {
+		for range 2 {
+			g.do("POST /say", "hi", "Cookie: "+strings.Join(cookies, "; ")).is(t, 201, fmt.Sprint("run ", i+1))
+			slices.Reverse(cookies)
+		}
+	}
+	require.Len(t, g.operationsOf("eyJ1c2VySWQiOjE3fQ==;sid.sig=real"), 1)
+	require.Len(t, g.operationsOf("sid.0="+first+";sid.1=bob"), 1)
 }
 
 func TestACookieIsNeitherLoggedNorStored(t *testing.T) {
