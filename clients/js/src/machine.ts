@@ -36,6 +36,8 @@ const maxRetryPauseMs = 1000;
 const maxWatchPauseMs = 5000;
 /** For how long a call on a broken connection may still arrive. */
 const lateCallMs = 60_000;
+/** The longest time for which an unknown outcome prolongs the retries in the background. */
+const maxBlockedMs = 3_600_000;
 /** The time limit for a background call. It is short, so that a dead connection does not use up a grace period. */
 const quietCallMs = 5000;
 export const askLimitMs = 30_000;
@@ -321,10 +323,15 @@ export class Machine {
     this.#pauseMs = 0;
   }
 
-  /** Answers the caller, and allows retries for as long as the store would keep the result. */
+  /**
+   * Answers the caller, and allows retries for as long as the store would keep the result. An unknown outcome can block
+   * the key for longer, so they also last for that time, within a limit.
+   */
   #toBackground(now: number, outcome: Outcome): void {
     this.outcome = outcome;
-    this.#deadline = now + Math.max(this.#options.retentionMs + this.#options.leaseMs, lateCallMs);
+    const { retentionMs, leaseMs } = this.#options;
+    const blockedMs = Math.min(claimRetentionMs(this.#options) + leaseMs, maxBlockedMs);
+    this.#deadline = now + Math.max(retentionMs + leaseMs, blockedMs, lateCallMs);
   }
 
   /** Makes the call due again after a pause. Returns false if that is too late. */

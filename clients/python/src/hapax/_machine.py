@@ -14,6 +14,7 @@ _MAX_WAIT_PAUSE_MS = 500
 _MAX_RETRY_PAUSE_MS = 1000
 _MAX_WATCH_PAUSE_MS = 5000
 _LATE_CALL_MS = 60_000  # for how long a call on a broken connection may still arrive
+_MAX_BLOCKED_MS = 3_600_000  # see _to_background
 QUIET_CALL_LIMIT_MS = 5000  # short, so that a dead connection does not use up a grace period
 ASK_LIMIT_MS = 30_000
 
@@ -377,9 +378,14 @@ class Machine:
         self._step, self.due, self._deadline, self._pause_ms = step, now, now + self._timeout_ms, 0
 
     def _to_background(self, now: float, outcome: Outcome) -> None:
-        """Answer the caller, and allow retries for as long as the store would keep the result."""
+        """Answer the caller, and allow retries for as long as the store would keep the result.
+
+        An unknown outcome can block the key for longer, so they also last for that time, within a limit.
+        """
         self.outcome = outcome
-        self._deadline = now + max(self._options.retention_ms + self._options.lease_ms, _LATE_CALL_MS)
+        options = self._options
+        blocked_ms = min(options.claim_retention_ms + options.lease_ms, _MAX_BLOCKED_MS)
+        self._deadline = now + max(options.retention_ms + options.lease_ms, blocked_ms, _LATE_CALL_MS)
 
     def _retry(self, now: float) -> bool:
         """Make the next call due after a pause. Return False if that is too late."""

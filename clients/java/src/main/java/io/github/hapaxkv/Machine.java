@@ -72,6 +72,9 @@ final class Machine {
   /** A call on a broken connection may arrive this much later. */
   private static final long LATE_CALL_MS = 60_000;
 
+  /** The longest time for which an unknown outcome prolongs the retries in the background. */
+  private static final long MAX_BLOCKED_MS = 3_600_000;
+
   private final RunOptions<?> options;
   private final long timeoutMs;
   private final long waitEnd;
@@ -404,7 +407,10 @@ final class Machine {
   /** Answers the caller, and allows retries for as long as the store would keep the result. */
   private void toBackground(long now, Outcome answer) {
     outcome = answer;
-    retriesEnd = now + Math.max(options.retentionMs + options.leaseMs, LATE_CALL_MS);
+    // An unknown outcome can block the key for longer than a result is kept.
+    long blockedMs = Math.min(options.claimRetentionMs + options.leaseMs, MAX_BLOCKED_MS);
+    long keptMs = options.retentionMs + options.leaseMs;
+    retriesEnd = now + Math.max(Math.max(keptMs, blockedMs), LATE_CALL_MS);
   }
 
   /** Makes the call due again after a pause. Returns false if that is too late. */
