@@ -119,6 +119,32 @@ func TestKeysFollowTheIssuer(t *testing.T) {
 	require.ErrorIs(t, after(keysUsable, first), ErrUnavailable)
 }
 
+func TestANewKeyNeedsNoNewID(t *testing.T) {
+	for _, id := range []string{"same", ""} {
+		first, second, forged := newKey(id), newKey(id), newKey(id)
+		i := newIssuer(t, first)
+		after := func(d time.Duration, key *jose.JSONWebKey, changes map[string]any) error {
+			i.seconds.Add(int64(d.Seconds()))
+			_, err := i.caller(sign(t, key, changes))
+			return err
+		}
+		require.NoError(t, after(0, first, nil))
+		require.ErrorIs(t, after(fetchPause, first, map[string]any{"exp": 1}), ErrRejected)
+		require.EqualValues(t, 1, i.fetches.Load(), "an expired token causes no fetch")
+
+		i.key.Store(second)
+		require.NoError(t, after(0, second, nil))
+		for range 10 {
+			require.ErrorIs(t, after(fetchPause/2, forged, nil), ErrRejected)
+		}
+		require.EqualValues(t, 2+5, i.fetches.Load(), "wrong signatures cause one fetch in each pause")
+
+		i.key.Store(nil)
+		require.ErrorIs(t, after(fetchPause, forged, nil), ErrUnavailable, "it may be the issuer's next key")
+		require.NoError(t, after(0, second, nil))
+	}
+}
+
 func TestALongJWKS(t *testing.T) {
 	key := newKey("a")
 	public, err := json.Marshal(key.Public())
