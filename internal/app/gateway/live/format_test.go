@@ -2,6 +2,7 @@ package live
 
 import (
 	"encoding/json"
+	"regexp/syntax"
 	"strings"
 	"testing"
 
@@ -47,6 +48,18 @@ func TestEachFormatKnowsItsEndings(t *testing.T) {
 		require.NoError(t, endOf(t, stream, Endings{Formats: formats, StoresErrors: true}), "%.100s", e.event)
 		inLeaseMode := map[meaning]error{finished: nil, failed: ErrErrorEvent}[e.want]
 		require.Equal(t, inLeaseMode, endOf(t, stream, Endings{Formats: formats}), "%.100s", e.event)
+	}
+}
+
+func TestEachExpressionOfAFormatIsAnchored(t *testing.T) {
+	for _, f := range Formats {
+		for _, expression := range []string{f.finished.String(), f.failed.String()} {
+			tree, err := syntax.Parse(expression, syntax.Perl)
+			require.NoError(t, err)
+			program, err := syntax.Compile(tree.Simplify())
+			require.NoError(t, err)
+			require.NotZero(t, program.StartCond()&syntax.EmptyBeginText, expression)
+		}
 	}
 }
 
