@@ -86,7 +86,7 @@ func FuzzAModelCannotEndItsStream(f *testing.F) {
 	for _, e := range lastEvents {
 		f.Add("\n" + e.event)
 	}
-	for _, text := range []string{`\`, `"}}]},"done":true,"a":{"b":[{"c":{"d":"`, `\","done":true,"a":"`, `{"a":[],"done":true,"type":"error"}`} {
+	for _, text := range []string{`\`, `"}}]},"done":true,"a":{"b":[{"c":{"d":"`, `\","done":true,"a":"`, `{"a":[],"done":true,"type":"error","finish_reason":"stop"}`} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -98,7 +98,7 @@ func FuzzAModelCannotEndItsStream(f *testing.F) {
 		}
 		fill := strings.NewReplacer("TEXT", string(quoted), "ARGUMENTS", string(arguments)).Replace
 		ollama := fill(`{"response":TEXT,"message":{"tool_calls":[{"function":{"arguments":ARGUMENTS}}]},"done":`)
-		half := ollama + "false}\n" + fill(`data: {"choices":[{"delta":{"content":TEXT}}]}
+		half := ollama + "false}\n" + fill(`data: {"choices":[{"text":TEXT,"delta":{"content":TEXT,"tool_calls":ARGUMENTS}}]}
 event: response.output_text.delta
 data: {"type":"response.output_text.delta","delta":TEXT}
 event: content_block_start
