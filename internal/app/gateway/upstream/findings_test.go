@@ -33,7 +33,7 @@ func TestPlan(t *testing.T) {
 	greet := func(s *server) step { return func(f *findings) { f.greeted(s) } }
 	probed := func(h habit) step {
 		return func(f *findings) {
-			f.probed(pathProbe, answer{status: 404}, start)
+			f.probed(pathProbe, answer{status: 404}, false, start)
 			f.habit = h
 		}
 	}
@@ -177,7 +177,7 @@ func TestAProbeUnmasksAServerThatOnlyLooksAlike(t *testing.T) {
 		"gunicorn with its limit": {gunicorn, answer{status: 200, limited: true}, gunicorn},
 	} {
 		f := findings{server: c.before}
-		f.probed(c.before.probe, c.answer, time.Time{})
+		f.probed(c.before.probe, c.answer, false, time.Time{})
 		require.Same(t, c.want, f.server, name)
 	}
 }
