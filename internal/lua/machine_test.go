@@ -188,3 +188,36 @@ func TestLog(t *testing.T) {
 		t.Errorf("logged %q", host.logged)
 	}
 }
+
+func TestALongArgumentIsNotCopied(t *testing.T) {
+	m := New(newTestHost(), DefaultLimits)
+	c, err := m.Compile("user_script", "return #ARGV[1]")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out reply
+	var before, after runtime.MemStats
+	argv := [][]byte{make([]byte, 8<<20)}
+	runtime.ReadMemStats(&before)
+	err = m.Run(c, nil, argv, &out)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || string(out.Buf) != ":8388608\r\n" || allocated > 4<<20 {
+		t.Errorf("%q and %v, with %d bytes", out.Buf, err, allocated)
+	}
+}
+
+func TestAFunctionKeepsACopyOfALongArgument(t *testing.T) {
+	m, registry := NewForLibraries(newTestHost(), DefaultLimits), Registry{}
+	err := m.Load("local kept redis.register_function('f', function(_, args) kept = kept or args[1] return kept:byte(1) end)", registry)
+	if err != nil {
+		t.Fatal(err)
+	}
+	argv := [][]byte{make([]byte, 2*pieceBytes)}
+	for range 2 {
+		var out reply
+		if err := m.Run(registry["f"].Chunk, nil, argv, &out); err != nil || string(out.Buf) != ":0\r\n" {
+			t.Errorf("%q, %v", out.Buf, err)
+		}
+		argv[0][0]++ // the server reads its next request into these bytes
+	}
+}

@@ -206,9 +206,19 @@ func (m *Machine) listTable(list [][]byte) Value {
 	t := m.newTable(len(list), 0)
 	t.array = t.array[:len(list)]
 	for i, b := range list {
-		t.array[i] = m.newString(stringOf(b))
+		t.array[i] = m.argument(b)
 	}
 	return t.value()
+}
+
+// argument copies b, unless it is long: a script that stores 25 MB would hold them once more. A function can keep an
+// argument for its next call, so it always gets a copy.
+func (m *Machine) argument(b []byte) Value {
+	if len(b) <= pieceBytes || m.mem.lasting {
+		return m.newString(stringOf(b))
+	}
+	m.mem.count(len(b))
+	return m.share(stringOf(b))
 }
 
 // replyReader makes Lua values of a reply in RESP2 or RESP3, which the host guarantees to be
