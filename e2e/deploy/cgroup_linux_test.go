@@ -1,15 +1,19 @@
 package deploy
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/testkit/testsender"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
@@ -248,4 +252,34 @@ func ownStoreFits(t *testing.T, h host) {
 	harness.WantPost(t, g.URL(), "a", http.StatusOK)
 	g.AwaitLog("The cgroup limits this process to 256 MB")
 	harness.WaitForPage(t, "http://"+admin+"/metrics", fmt.Sprintf("memory_max_bytes %g", float64(123<<20)))
+}
+
+// GitHub's largest events go through the gateway, and through a script of its embedded store, which copies them.
+func TestAnInboxTakesTheLargestEventsWithinItsMemoryLimit(t *testing.T) {
+	t.Parallel()
+	const limitBytes, bodyBytes = 256 << 20, 25_000_000
+	service, port := harness.NewCountingService(t), testserver.FreePort(t)
+	g := harness.StartWebProgram(t, t.TempDir(), port, append(inCgroup(t, 2, limitBytes), harness.HapaxProgram(t), "gateway",
+		"--listen", "127.0.0.1:"+port, "--admin", "127.0.0.1:"+testserver.FreePort(t), "--upstream", service.URL,
+		"--webhook", "github", "--secret-file", testsender.File(t, harness.WebhookSecret))...)
+	send := func(number int) {
+		body := strings.Repeat(fmt.Sprint(number), bodyBytes)
+		mac := hmac.New(sha256.New, []byte(harness.WebhookSecret))
+		mac.Write([]byte(body))
+		header := http.Header{"X-Github-Delivery": {fmt.Sprint(number)}, "X-Hub-Signature-256": {fmt.Sprintf("sha256=%x", mac.Sum(nil))}}
+		for status := 0; status != http.StatusOK; { // on a slow machine, the second event does not wait long enough for memory
+			if status = harness.Exchange(http.MethodPost, g.URL(), body, header).Status; status != http.StatusOK && status != http.StatusServiceUnavailable {
+				t.Errorf("event %d gets %d", number, status)
+				return
+			}
+		}
+	}
+	for sent := 0; sent < 4; sent += 2 {
+		var both sync.WaitGroup
+		both.Go(func() { send(sent) })
+		both.Go(func() { send(sent + 1) })
+		both.Wait()
+		harness.WaitFor(t, func() bool { return service.Served() == int64(sent+2) }, "the events are not delivered")
+	}
+	wantPeakBelow(g.Server, "the inbox", limitBytes)
 }

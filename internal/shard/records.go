@@ -57,6 +57,10 @@ func (tx *Tx) GatheredBytes() int64 { return int64(len(tx.earlier)) }
 
 func appendRecord(b []byte, o *op.Op) []byte {
 	at := len(b)
+	if at > keptEarlierBytes && cap(b)-at < len(o.Value) {
+		// append grows a large slice by a quarter, so a script that wrote 25 MB allocated 125 MB.
+		b = append(make([]byte, 0, 2*at+len(o.Value)), b...)
+	}
 	b = op.Append(append(b, 0, 0, 0, 0), o)
 	binary.LittleEndian.PutUint32(b[at:], uint32(len(b)-at-4))
 	return b

@@ -27,9 +27,12 @@ func (e *Event) texts() []*string {
 }
 
 // Encode returns the bytes to store.
-func (e *Event) Encode() []byte {
+func (e *Event) Encode() []byte { return append(e.EncodeHead(len(e.Body)), e.Body...) }
+
+// EncodeHead returns the bytes to store before the body, with spare capacity for a part of that.
+func (e *Event) EncodeHead(spareBytes int) []byte {
 	const usualHeadBytes = 1500
-	w := append(make(writer, 0, usualHeadBytes+len(e.Body)), eventStart...)
+	w := append(make(writer, 0, usualHeadBytes+spareBytes), eventStart...)
 	for _, text := range e.texts() {
 		w.text(*text)
 	}
@@ -42,7 +45,7 @@ func (e *Event) Encode() []byte {
 		}
 	}
 	w.number(int64(len(e.Body)))
-	return append(w, e.Body...)
+	return w
 }
 
 // DecodeEvent is the reverse of Encode. The event's body is a part of data.

@@ -15,15 +15,15 @@ import (
 
 // Add implements inbox.Store.
 func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.State, error) {
-	data := e.Encode()
-	if err := s.reserve(ctx, route, len(data)+overheadBytes); err != nil {
+	parts, sizeBytes := split(e)
+	if err := s.reserve(ctx, route, sizeBytes+overheadBytes); err != nil {
 		return "", err
 	}
 	eval := addScript.Run
-	if len(data) >= partBytes { // Run sends all arguments twice to a server that does not have the script yet
+	if len(parts) > 1 { // Run sends all arguments twice to a server that does not have the script yet
 		eval = addScript.Eval
 	}
-	known, err := s.runWith(ctx, eval, route, append([]any{e.ID, e.Order, labelOf(e.Summary()), string(inbox.NewQueue(e.Lane()))}, split(data)...)...).Text()
+	known, err := s.runWith(ctx, eval, route, append([]any{e.ID, e.Order, labelOf(e.Summary()), string(inbox.NewQueue(e.Lane()))}, parts...)...).Text()
 	if err == nil && known == "" { // on a full disk, the log's reserve is left to operations
 		s.spareDisk(ctx, route)
 	}

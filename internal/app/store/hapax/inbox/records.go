@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,12 +21,23 @@ import (
 // proto-max-bulk-len. It belongs to the stored format, because a shorter part marks the end.
 const partBytes = 1_000_000
 
-// split returns the parts of an encoded event. The last one may be empty.
-func split(data []byte) (parts []any) {
-	for ; len(data) >= partBytes; data = data[partBytes:] {
-		parts = append(parts, data[:partBytes])
+// split returns the parts of the encoded event, and their size. The last one may be empty. It copies only the start of the
+// body, which shares a part with the head.
+func split(e *inbox.Event) (parts []any, sizeBytes int) {
+	data := e.EncodeHead(min(len(e.Body), partBytes))
+	sizeBytes = len(data) + len(e.Body)
+	shared := min(len(e.Body), partBytes-len(data)%partBytes)
+	data, rest := append(data, e.Body[:shared]...), e.Body[shared:]
+	for part := range slices.Chunk(data, partBytes) {
+		parts = append(parts, part)
 	}
-	return append(parts, data)
+	for part := range slices.Chunk(rest, partBytes) {
+		parts = append(parts, part)
+	}
+	if sizeBytes%partBytes == 0 {
+		parts = append(parts, []byte{})
+	}
+	return parts, sizeBytes
 }
 
 var escapeSpaces = strings.NewReplacer("%", "%25", " ", "%20")
@@ -97,10 +109,20 @@ func look(ctx context.Context, on hapax.Pipe, key string, withValue bool) func()
 	}
 }
 
+// expectedBytes returns enough for the event that begins with this record, unless its head is longer than a part. Growing
+// by each part allocated five times the size of the event.
+func expectedBytes(first record) int {
+	const mostBytes = 1 << 30 // a damaged label must not end the gateway
+	if len(first.value) < partBytes {
+		return len(first.value)
+	}
+	return partBytes + min(max(summaryOf("", first.label).BodyBytes, 0), mostBytes)
+}
+
 // event reads the remaining parts of an event, and decodes it. fault is a problem of this event only, and err one of
 // the store.
 func (s *Store) event(ctx context.Context, route, id, received string, first record) (e *inbox.Event, fault, err error) {
-	data, last := []byte(first.value), first
+	data, last := append(make([]byte, 0, expectedBytes(first)), first.value...), first
 	for part := 1; len(last.value) == partBytes; part++ {
 		next, err := s.records(ctx, route, []string{received}, part, true)
 		if err != nil {
