@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -58,10 +59,10 @@ func TestTheSameRequestOfTheSameCallerIsARetry(t *testing.T) {
 
 func TestADigestIgnoresTheFormOfTheBody(t *testing.T) {
 	t.Parallel()
-	g := start(t, newService(t, nil), oneRoute(byDigest+", grpc-rules: true, compare-except: 'form:csrf'"))
+	g := start(t, newService(t, nil), oneRoute(byDigest+", compare-except: 'form:csrf'"))
 	g.do("POST /", `{"a":1,"b":2}`, ann, asJSON).is(t, 201, "run 1")
 	g.do("POST /", `{"b": 2, "a": 1}`, ann, asJSON).is(t, 201, "run 1")
-	for _, boundary := range []string{"first", "second"} {
+	for _, boundary := range []string{"first", "second", "----=_Part_0_17", "=====42==", "a/b:c?", "d (e)"} {
 		const form = "--B\r\nContent-Disposition: form-data; name=\"csrf\"\r\n\r\nof B\r\n" +
 			"--B\r\nContent-Disposition: form-data; name=\"text\"\r\n\r\nhi\r\n--B--\r\n"
 		g.do("POST /", strings.ReplaceAll(form, "B", boundary), ann, "Content-Type: multipart/form-data; boundary="+boundary).is(t, 201, "run 2")
@@ -73,6 +74,75 @@ func TestADigestIgnoresTheFormOfTheBody(t *testing.T) {
 	g.do("POST /", `{"id":1234567890123456789,"a":1}`, ann, asJSON).is(t, 201, "run 5")
 	g.do("POST /", `{"a":1,"id":1234567890123456789}`, ann, asJSON).is(t, 201, "run 5")
 	g.do("POST /", `{"a":1,"id":1234567890123456788}`, ann, asJSON).is(t, 201, "run 6")
+}
+
+func TestAMalformedBoundaryHidesNoContent(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), fileOf(byDigest+", path: /say", perUser+", path: /pay"))
+	send := func(path, kind, boundary, text string) answer {
+		body := "--" + boundary + "\r\nContent-Disposition: form-data; name=\"text\"\r\n\r\n" + text + "\r\n--" + boundary + "--\r\n"
+		return g.do("POST "+path, body, ann, "Idempotency-Key: k", "Content-Type: "+kind+"; boundary="+boundary)
+	}
+	const related = "Multipart/Related; type=application/xop+xml"
+	send("/say", related, "one", "hi").is(t, 201, "run 1")
+	send("/say", related, "two", "hi").is(t, 201, "run 1")
+	send("/say", related, "=a", "=a").is(t, 201, "run 2")
+	send("/say", related, "=b", "=b").is(t, 201, "run 3")
+	send("/say", "text/plain", "=a", "hi").is(t, 201, "run 4")
+	send("/pay", related, "=a", "hi").is(t, 201, "run 5")
+	send("/pay", related, "=b", "hi").is(t, 422, "key-reused") // the store has such fingerprints for up to 30 days
+}
+
+func TestAnotherVersionOrPartIsAnotherRequest(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	g := start(t, s, oneRoute(byDigest))
+	for i, headers := range [][]string{
+		{"Next-Action: a"},
+		{`If-Match: "1"`}, {`If-Match: "2"`},
+		{"Content-Range: bytes 0-1/4"}, {"Content-Range: bytes 2-3/4"},
+		{"Upload-Offset: 0"}, {"Upload-Offset: 2"},
+		{"Upload-Offset: 2", `If-Match: "2"`},
+	} {
+		for range 2 {
+			g.do("PATCH /file", "00", append(headers, ann)...).is(t, 201, fmt.Sprint("run ", i+1))
+		}
+	}
+	g.do("PATCH /file", "00", ann, "Next-Action: b").is(t, 422, "key-reused")
+	g.requireNothingMissed()
+
+	withKeys := start(t, s, oneRoute(perUser))
+	withKeys.pay("k", ann, `If-Match: "1"`).is(t, 201, "run 9")
+	withKeys.pay("k", ann, `If-Match: "2"`).is(t, 201, "run 9")
+}
+
+// The ids are those that v0.14 gives.
+func TestADigestKeepsItsStoredID(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	g := start(t, s, fileOf(byCookie+", path: /say", byCookie+", path: /put, compare-headers: [If-Match, Api-Version]"))
+	for _, c := range []struct{ id, path, body, header string }{
+		{"4b3a3f11d063504a79913c634b47ebe10ff9284b509e5d21b3e28bbddcd7ed19", "/say", `{"b":[5e-324,1e20,12345678901234567890e5],"a":1e-999}`, asJSON},
+		{"3111976919265d0b83688e8968224af2b7ef2be9b104c09368a642ed3987481b", "/say", "--=b\r\n\r\nhi\r\n--=b--\r\n", `Content-Type: multipart/mixed; boundary="=b"`},
+		{"d4c8771ef8be37b3b49da97fbe4ce917d0c5b7a26f186cd7b6ddbaa274481d31", "/say", "hi", "Next-Action: a"},
+		{"7374dc86dc6587ffd8395fabeb641d510309f9ec3ffbd442944b3de3e0e5659e", "/put", "hi", `If-Match: "1"`},
+	} {
+		g.do("POST "+c.path, c.body, c.header, "Host: shop", "Cookie: sidC1=a; sid=hidden-of-ann-16; sid.x=b; sid2=c").is(t, 201, "run")
+		require.Equal(t, c.id, s.last.Load().Header.Get(operationHeader), c)
+	}
+}
+
+func TestGRPCRulesChangeNoDigest(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	g := start(t, s, oneRoute(byDigest))
+	g.callGzipped("k", gzipAt(1, "book"), ann).is(t, 201, "run 1")
+	g.reload(s, oneRoute(byDigest+", grpc-rules: true"))
+	until(t, func() bool {
+		require.NotContains(t, g.out.String(), "confirm-change")
+		return g.current.Load().firstRoute().GRPCRules
+	})
+	g.callGzipped("k", gzipAt(2, "book"), ann).is(t, 201, "run 1")
 }
 
 func TestNoKeyNamesTheRecordOfADigest(t *testing.T) {
@@ -202,14 +272,39 @@ func TestACookieNamesTheCaller(t *testing.T) {
 		say(other).is(t, 201, fmt.Sprint("run ", i+2))
 	}
 	for _, missing := range []string{
-		"", "sid=", "sid", "Sid=" + annsID, "xsid=" + annsID, "sid=chunks-2; sidC1=" + annsID, "sid=" + annsID[:15],
+		"", "sid=", "sid", "Sid=" + annsID, "xsid=" + annsID, "sidC1=" + annsID, "sid=" + annsID[:15],
 		`sid="` + annsID[:15] + `"`, "sid=chunks-2; sid=chunks-2",
+		"sid=e30=; sid.sig=" + annsID, "sid.0=short", "sid.=" + annsID, "sid.0x=" + annsID,
 	} {
 		require.Empty(t, say(missing).is(t, 403, "unknown-caller").header["Www-Authenticate"])
 	}
 	g.do("POST /say", "hi", "Cookie: sid="+annsID, "Connection: Cookie").is(t, 403, "unknown-caller") // the service would not get it
 	g.logged("the cookie sid is missing")
 	require.Len(t, g.operationsOf(annsID), 1)
+}
+
+func TestTheSignatureAndThePartsOfACookieNameTheCallerToo(t *testing.T) {
+	t.Parallel()
+	const session, first = "sid=eyJ1c2VySWQiOjE3fQ==", "the-same-for-all-users"
+	g := start(t, newService(t, nil), oneRoute(byCookie))
+	for i, cookies := range [][]string{
+		{session, "sid.sig=real"},
+		{session},
+		{session, "sid.sig=guessed"},
+		{"sid.0=" + first, "sid.1=ann"},
+		{"sid.0=" + first, "sid.1=bob"},
+		{"sid.0=" + first},
+		{"sid.0=" + first, "sid.1=ann", session},
+		{"sid=chunks-2", "sidC1=" + first, "sidC2=ann"},
+		{"sid=chunks-2", "sidC1=" + first, "sidC2=bob"},
+	} {
+		for range 2 {
+			g.do("POST /say", "hi", "Cookie: "+strings.Join(cookies, "; ")).is(t, 201, fmt.Sprint("run ", i+1))
+			slices.Reverse(cookies)
+		}
+	}
+	require.Len(t, g.operationsOf("eyJ1c2VySWQiOjE3fQ==;sid.sig=real"), 1)
+	require.Len(t, g.operationsOf("sid.0="+first+";sid.1=bob"), 1)
 }
 
 func TestACookieIsNeitherLoggedNorStored(t *testing.T) {

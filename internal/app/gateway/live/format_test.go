@@ -2,6 +2,7 @@ package live
 
 import (
 	"encoding/json"
+	"regexp/syntax"
 	"strings"
 	"testing"
 
@@ -50,6 +51,18 @@ func TestEachFormatKnowsItsEndings(t *testing.T) {
 	}
 }
 
+func TestEachExpressionOfAFormatIsAnchored(t *testing.T) {
+	for _, f := range Formats {
+		for _, expression := range []string{f.finished.String(), f.failed.String()} {
+			tree, err := syntax.Parse(expression, syntax.Perl)
+			require.NoError(t, err)
+			program, err := syntax.Compile(tree.Simplify())
+			require.NoError(t, err)
+			require.NotZero(t, program.StartCond()&syntax.EmptyBeginText, expression)
+		}
+	}
+}
+
 var allEndings = Endings{Formats: []Format{Formats["openai"], Formats["anthropic"], Formats["ollama"]}, StoresErrors: true}
 
 func TestWhatOnlyLooksLikeAnEnding(t *testing.T) {
@@ -73,7 +86,7 @@ func FuzzAModelCannotEndItsStream(f *testing.F) {
 	for _, e := range lastEvents {
 		f.Add("\n" + e.event)
 	}
-	for _, text := range []string{`\`, `"}}]},"done":true,"a":{"b":[{"c":{"d":"`, `\","done":true,"a":"`, `{"a":[],"done":true,"type":"error"}`} {
+	for _, text := range []string{`\`, `"}}]},"done":true,"a":{"b":[{"c":{"d":"`, `\","done":true,"a":"`, `{"a":[],"done":true,"type":"error","finish_reason":"stop"}`} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -85,7 +98,7 @@ func FuzzAModelCannotEndItsStream(f *testing.F) {
 		}
 		fill := strings.NewReplacer("TEXT", string(quoted), "ARGUMENTS", string(arguments)).Replace
 		ollama := fill(`{"response":TEXT,"message":{"tool_calls":[{"function":{"arguments":ARGUMENTS}}]},"done":`)
-		half := ollama + "false}\n" + fill(`data: {"choices":[{"delta":{"content":TEXT}}]}
+		half := ollama + "false}\n" + fill(`data: {"choices":[{"text":TEXT,"delta":{"content":TEXT,"tool_calls":ARGUMENTS}}]}
 event: response.output_text.delta
 data: {"type":"response.output_text.delta","delta":TEXT}
 event: content_block_start
