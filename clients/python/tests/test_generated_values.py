@@ -275,7 +275,7 @@ def test_remembered_annotations_let_go() -> None:
 
 
 def test_a_plain_import_loads_no_adapter_and_keeps_every_name(released: ModuleType) -> None:
-    names = [name for name in vars(released) if name not in ("testing", "_memory")]
+    names = [name for name in vars(released) if name not in ("testing", "SharedKeysWarning") and name[0] != "_"]
     program = f"""
 import sys, hapax
 assert not {{"hapax.asgi", "hapax.wsgi", "hapax._http"}} & sys.modules.keys()

@@ -70,6 +70,9 @@ REFUSED = {
     "a method": (Wallet.pay, lambda self, order: order, {}),
     "a method below a decorator": (passed_on(Wallet.pay), lambda _, order: order, {}),
     "a fingerprint without self": (Wallet.pay, deletes_self, {"fingerprint": lambda self, order: order}),
+    "a constant of the class": (Wallet.pay, lambda self, order: f"{self.KIND}:{order}", {}),
+    "the name of the class": (Wallet.pay, lambda self, order: type(self).__name__ + order, {}),
+    "the class by its attribute": (Wallet.pay, lambda self, order: str((order, self.__class__)), {}),
     "a key that takes anything": (Wallet.pay, lambda *args: args[1], {}),
     "a key in C": (Wallet.pay, "order:{1}".format, {}),
     "a key that uses its own self": (Wallet.pay, Keys(), {}),
@@ -90,6 +93,8 @@ REFUSED = {
 ACCEPTED = {
     "self in the key": (Wallet.pay, Wallet.key_for, {}),
     "self and the order side by side": (Wallet.pay, lambda w, o: str((w, o)), {}),
+    "self beside its class": (Wallet.pay, lambda w, o: str((type(w), w.KIND, w.owner)), {}),
+    "self before a constant of the order": (Wallet.pay, lambda w, o: str((w, o.KIND)), {}),
     "self in an inner function": (Wallet.pay, lambda w, o: "".join(w.owner for _ in o), {}),
     "self in the fingerprint": (Wallet.pay, deletes_self, {"fingerprint": Wallet.key_for}),
     "a key below a decorator": (Wallet.pay, passed_on(Wallet.key_for), {}),
