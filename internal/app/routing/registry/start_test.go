@@ -97,3 +97,13 @@ func TestTheRetiredRoutesStayFewAndKeepTheirDigest(t *testing.T) {
 	require.Len(t, d.Retired, maxDead)
 	require.Equal(t, "1ccaf08e6fb17094", routesDigest(read(t, passes, payments, hook("secret-env: A")).Layout()))
 }
+
+// Sidecars have the same upstream, so the routes of v0.14 that have no name can be those of any of them.
+func TestASidecarStartsWithItsFirstNameBesideAnotherService(t *testing.T) {
+	m := newMemory()
+	const ours, theirs = "{scope: shared, prefix: 'a:'}", "{scope: shared, prefix: 'b:'}"
+	start(t, m, unnamed(ours)).stop()
+	rollBack(t, m, unnamed(theirs))
+	refusalOf(t, m, "{scope: authorization, prefix: 'a:', methods: [POST, PATCH]}")
+	start(t, m, "{scope: shared, prefix: 'a:', methods: [POST, PATCH]}")
+}
