@@ -44,3 +44,17 @@ func TestWhenATokenExpires(t *testing.T) {
 		require.False(t, TokenIn(authorization).hasExpired(now), authorization)
 	}
 }
+
+func TestOneUserActsForSeveralAccounts(t *testing.T) {
+	t.Parallel()
+	user := func(claim, account, role string) []string {
+		return TokenIn(jwt(`{"sub":"ann",` + strings.NewReplacer("ACCOUNT", account, "ROLE", role).Replace(claim) + `}`)).user()
+	}
+	for _, claim := range []string{
+		`"org_id":"ACCOUNT"`, `"tid":"ACCOUNT"`, `"team_id":"ACCOUNT"`, `"teamId":"ACCOUNT"`, `"org_code":"ACCOUNT"`,
+		`"o":{"id":"ACCOUNT","rol":"ROLE"}`, `"firebase":{"tenant":"ACCOUNT","sign_in_provider":"ROLE"}`,
+	} {
+		require.NotEqual(t, user(claim, "acme", "admin"), user(claim, "zenith", "admin"), claim)
+		require.Equal(t, user(claim, "acme", "admin"), user(claim, "acme", "member"), claim)
+	}
+}
