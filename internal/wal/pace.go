@@ -65,6 +65,6 @@ func (l *Log) gentle() bool {
 func (l *Log) hurried() bool {
 	reserve := l.space.reserve.Load()
 	// After a failed attempt, writes do not wait for the segment. They are refused until it exists.
-	awaited := l.busy.wait.Load() != 0 || l.prep.failing.Load() || l.prep.waiters.Load() > 0
+	awaited := l.awaited() || l.prep.failing.Load()
 	return l.o.Inline || awaited || l.space.live.Load()-reserve < (l.space.capacity.Load()-reserve)/3
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -117,4 +118,44 @@ func TestSlowDiskEndsTheZeros(t *testing.T) {
 	require.NoError(t, l.Close())
 	_, _, got := mustOpen(t, o)
 	require.Len(t, got, 1)
+}
+
+// A follower that waits for 64 syncs of zeros answers no heartbeat, and its wait counts as one hanging sync.
+func TestNobodyWaitsForTheZerosOfASegment(t *testing.T) {
+	t.Parallel()
+	const segmentBytes = 8 * zeroChunkBytes
+	open := func(o Options) *Log {
+		o.SegmentBytes = segmentBytes
+		l, _, _ := mustOpen(t, o)
+		l.o.Inline = false // it has no goroutine that prepares, so the test does that
+		return l
+	}
+	for name, wait := range map[string]func(*Log){
+		"a write waits":      func(l *Log) { l.busy.wait.Store(1); l.prepareOne(); l.busy.wait.Store(0) },
+		"a rotation waits":   func(l *Log) { l.prep.waiters.Add(1); l.prepareOne(); l.prep.waiters.Add(-1) },
+		"a write creates it": func(l *Log) { require.NoError(t, l.MayGrow(l.space.live.Load()+1)) },
+	} {
+		l := open(testOptions(directMem()))
+		wait(l)
+		require.EqualValues(t, segmentHeaderBytes, l.prep.next.unwrittenFrom, name)
+	}
+
+	o := testOptions(vfs.OS()) // the files in memory cannot allocate
+	o.Dir = t.TempDir()
+	l := open(o)
+	l.o.Inline = true // without pauses
+	l.prepareOne()
+	require.Zero(t, l.prep.next.unwrittenFrom, "nobody waits")
+	l.o.Inline = false
+	had := l.prep.next.header.sizeBytes
+	require.NoError(t, l.MayGrow(2*segmentBytes))
+	if vfs.Allocate(l.prep.next.file, 1) == nil {
+		require.EqualValues(t, had, l.prep.next.unwrittenFrom, "only the enlargement has no zeros")
+	}
+	l.o.Inline = true
+	require.NoError(t, l.Commit(appendRun(l, 1, strings.Repeat("x", 2*segmentBytes-100))))
+	require.NoError(t, l.Close())
+	l, _, got := mustOpen(t, l.o)
+	require.Len(t, got, 1)
+	require.NoError(t, l.Close())
 }

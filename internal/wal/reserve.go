@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 
@@ -117,11 +118,12 @@ func (l *Log) askPreparer(sizeBytes int64, grow bool) (no, broken error) {
 			continue
 		}
 		var err error
-		if p.next == nil {
+		if p.waiters.Add(1); p.next == nil {
 			err = l.makeNext(l.closing)
 		} else {
 			err = l.enlargeNext(need, grow)
 		}
+		p.waiters.Add(-1)
 		switch {
 		case err == nil || errors.Is(err, errStopped):
 		case !retryable(err):
@@ -161,7 +163,14 @@ func (l *Log) enlargeNext(needBytes int64, grow bool) error {
 	p.making = true
 	p.mu.Unlock()
 	w := &chunkWriter{f: next.file, off: had}
-	err := w.zeroTo(size, l.closing)
+	var err error
+	if l.awaited() {
+		err = w.allocateTo(size)
+	}
+	allocated := w.off == size
+	if err == nil {
+		err = w.zeroTo(size, l.closing)
+	}
 	if err == nil {
 		err = next.file.Sync()
 	}
@@ -172,6 +181,9 @@ func (l *Log) enlargeNext(needBytes int64, grow bool) error {
 	p.making = false
 	if err == nil {
 		next.header.sizeBytes = uint64(size)
+		if allocated {
+			next.unwrittenFrom = cmp.Or(next.unwrittenFrom, had)
+		}
 		p.ahead = frameCapacity(next.header.sizeBytes)
 	}
 	p.idle.Broadcast()

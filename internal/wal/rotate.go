@@ -35,7 +35,8 @@ type preparer struct {
 	endsEarly atomic.Uint64
 	// bulk means that the next segment is only allocated. See allocate.go.
 	bulk atomic.Bool
-	// waiters counts the rotations and purges that need the next segment now. Writes that wait are in busySince.
+	// waiters counts the rotations and purges that need the next segment now, and the writes that create or enlarge it.
+	// Writes that wait for another goroutine are in busySince.
 	waiters atomic.Int32
 }
 
