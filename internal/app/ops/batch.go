@@ -121,7 +121,9 @@ func PlanFile(ctx context.Context, c Store, content []byte, options FileOptions,
 
 // checkEach reads and checks the operation of each item.
 func checkEach(ctx context.Context, c Store, items []Item, report Report) error {
-	return forEach(ctx, c, items, report, func(it *Item) error { return it.check(ctx, c) })
+	return forEach(ctx, c, items, report, func(it *Item) error {
+		return Reread(ctx, func() error { return it.check(ctx, c) })
+	})
 }
 
 func (b *Batch) with(items []Item) *Batch {
