@@ -155,7 +155,8 @@ func (c exportCase) export(source string, flags ...string) (to speaker, printed 
 func (c exportCase) dir() string { return string(c.do("CONFIG GET dir").Items[1].Text) }
 
 var exportTargets = []struct{ program, version, dialect string }{
-	{"redis-server", "7.0", ""}, {"redis-server", "8.8", "redis-8.8"}, {"valkey-server", "9.1", ""}, {"valkey-server", "9.1", "valkey-9.1"},
+	{"redis-server", "7.0", ""}, {"redis-server", "7.4", "redis-7.4"}, {"redis-server", "8.8", "redis-8.8"},
+	{"valkey-server", "9.1", ""}, {"valkey-server", "9.1", "valkey-9.1"},
 }
 
 // Every type arrives from the snapshot and from the log after it, and comes back by restore.
@@ -177,7 +178,7 @@ func TestExport(t *testing.T) {
 			c.fillEveryType("late:")
 			c.all("SELECT 0\nDEDUP message CLAIM 600000")
 			to, printed := c.export(c.dir(), "--for", test.dialect)
-			c.do("DEL order message")
+			c.all("CONFIG SET idem-protect no\nDEL order message")
 			want = c.contents()
 			require.Equal(t, want, to.contents())
 			for _, text := range []string{fmt.Sprintf("Keys: %d, libraries of functions: 1", len(want)), "DEDUP left out: 2.", "--databases 21", "a server uses"} {
@@ -202,7 +203,10 @@ func TestExportOfNewerFeatures(t *testing.T) {
 	for _, test := range []struct {
 		program, version, dialect string
 		losses                    int
-	}{{"redis-server", "7.0", "", 4}, {"redis-server", "8.8", "redis-8.8", 0}, {"valkey-server", "9.1", "valkey-9.1", 2}} {
+	}{
+		{"redis-server", "7.0", "", 4}, {"redis-server", "7.4", "redis-7.4", 3}, {"redis-server", "8.8", "redis-8.8", 0},
+		{"valkey-server", "9.1", "valkey-9.1", 2},
+	} {
 		t.Run(test.program+" "+test.dialect, func(t *testing.T) {
 			c := newExportCase(t, test.version)
 			c.all(`HSET hash a 1 b 2 c 3
@@ -220,12 +224,13 @@ func TestExportOfNewerFeatures(t *testing.T) {
 			require.Equal(t, test.losses, strings.Count(printed, "loss: "), printed)
 			require.Equal(t, c.value("hash", "hash"), to.value("hash", "hash"))
 			require.Equal(t, c.do("XRANGE messages - +"), to.do("XRANGE messages - +"))
-			if test.dialect == "" {
+			if ask := "HPEXPIRETIME hash FIELDS 3 a b c"; test.dialect != "" {
+				require.Equal(t, c.do(ask), to.do(ask))
+			}
+			if ask := "XREVRANGE odd + -"; older(test.version, "8.8") {
 				require.Zero(t, to.do("EXISTS odd").Int)
 			} else {
-				for _, ask := range []string{"HPEXPIRETIME hash FIELDS 3 a b c", "XREVRANGE odd + -"} {
-					require.Equal(t, c.do(ask), to.do(ask))
-				}
+				require.Equal(t, c.do(ask), to.do(ask))
 			}
 			if test.losses == 0 {
 				require.Equal(t, id, to.do(send))
@@ -257,6 +262,8 @@ func TestExportOfLibraries(t *testing.T) {
 		"option":    {"", "return redis.call('SET', 'k', 'v', 'IFNE', 'w')"},
 		"appended":  {"local words = {'SET', 'j', 'v'} words[4], words[5] = 'IFEQ', 'w'", "return redis.call(unpack(words))"},
 		"blocks":    {"", "return redis.call('BLPOP', 'list', 1)"},
+		"expires":   {"", "return redis.call('HTTL', 'h', 'FIELDS', 1, 'f')"},
+		"takes":     {"", "return redis.call('HGETDEL', 'h', 'FIELDS', 1, 'f')"},
 		"of_valkey": {"", "return redis.call('DELIFEQ', 'i', 'v')"},
 		"of_redis":  {"", "return redis.call('DELEX', 'i')"},
 	}

@@ -27,7 +27,7 @@ type oracle struct {
 }
 
 // oraclePrograms are the servers that Hapax is compared with, by version. make test-deps gives the newer ones these names.
-var oraclePrograms = map[string]string{"7.0": "redis-server", "8.8": "redis-server-8.8", "9.1": "valkey-server-9.1"}
+var oraclePrograms = map[string]string{"7.0": "redis-server", "7.4": "redis-server-7.4", "8.8": "redis-server-8.8", "9.1": "valkey-server-9.1"}
 
 // redisSince returns the versions of Redis among them that are at least this new.
 func redisSince(version string) []string {
