@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,16 +26,17 @@ func TestSupportFindsACallerThatIsASecret(t *testing.T) {
 	}
 	_, err := pipe.Exec(t.Context())
 	require.NoError(t, err)
-	search := func(key, since, want string) {
+	search := func(key, since, want string) (page string) {
 		w := v.send("/operations", url.Values{"caller": {caller}, "find": {key}, "since": {since}})
 		require.Equal(t, http.StatusSeeOther, w.Code)
 		next := w.Header().Get("Location")
-		require.NotContains(t, next+v.await(next, want), caller)
+		page = v.await(next, want)
+		require.NotContains(t, next+page, caller)
+		return page
 	}
-	search("", "", "More than 200 found")
-	again := url.Values{"same-caller": {"1"}, "since": {"2d"}}
-	require.Contains(t, v.await(v.send("/operations", again).Header().Get("Location"), "More than 200 found"), `name="same-caller" value="2"`)
-	require.Equal(t, http.StatusConflict, v.send("/operations", again).Code)
+	again := url.Values{"same-caller": {v.keptCaller(search("", "", "More than 200 found"))}, "since": {"2d"}}
+	v.keptCaller(v.await(v.send("/operations", again).Header().Get("Location"), "More than 200 found"))
+	require.Equal(t, http.StatusConflict, v.send("/operations", url.Values{"same-caller": {"1"}}).Code)
 	search("order-7", "", ">1 found, as of")
 	search("", "2026-01-01", "The date was read in UTC")
 	search("", "2100-01-01", "Nothing was found in this period.")
@@ -50,8 +52,9 @@ func TestAKeptCallerDoesNotHideTheNextCustomer(t *testing.T) {
 	v := newVisit(t, Options{ReadOnly: true})
 	v.paid("ann", "order-1", "ann POST /pay order-1", []byte("r"))
 	v.paid("bob", "order-2", "bob POST /pay order-2", []byte("r"))
-	require.NotContains(t, v.search(url.Values{"caller": {"ann"}, "find": {"order-2"}}), "without-caller", "the person has just typed it")
-	page := v.search(url.Values{"same-caller": {"1"}, "find": {"order-2"}, "since": {"1w"}})
+	page := v.search(url.Values{"caller": {"ann"}, "find": {"order-2"}})
+	require.NotContains(t, page, "without-caller", "the person has just typed it")
+	page = v.search(url.Values{"same-caller": {v.keptCaller(page)}, "find": {"order-2"}, "since": {"1w"}})
 	require.Contains(t, page, "Nothing was found for the caller of your last search.")
 	link := regexp.MustCompile(`id="without-caller" href="([^"]+)"`).FindStringSubmatch(page)[1]
 	page = v.await(html.UnescapeString(link), ", as of")
@@ -97,4 +100,57 @@ func TestTheHeadingSaysWhetherACallerOrAClaimHasMatched(t *testing.T) {
 		require.Contains(t, page, "data-live>Operations of "+want[0], typed)
 		require.Contains(t, page, want[1], typed)
 	}
+}
+
+// keptCaller returns what the form on this page sends for its caller.
+func (v visit) keptCaller(page string) string {
+	v.t.Helper()
+	id := regexp.MustCompile(`name="same-caller" value="(\w+)" form="search" checked`).FindStringSubmatch(page)
+	require.NotNil(v.t, id, page)
+	return id[1]
+}
+
+func TestACorrectedPeriodKeepsTheCaller(t *testing.T) {
+	v := newVisit(t, Options{ReadOnly: true})
+	v.paid("ann", "order-1", "ann POST /pay order-1", []byte("r"))
+	next := v.send("/operations", url.Values{"caller": {"bob"}, "find": {"order-1"}, "since": {"last week"}}).Header().Get("Location")
+	page := v.await(next, "Nothing was searched.")
+	page = v.search(url.Values{"same-caller": {v.keptCaller(page)}, "find": {"order-1"}, "since": {"1w"}})
+	require.Contains(t, page, ">0 found")
+}
+
+func TestEachBrowserKeepsItsSearch(t *testing.T) {
+	v := newVisit(t, Options{ReadOnly: true})
+	v.paid("ann", "order-1", "ann POST /pay order-1", []byte("r"))
+	v.paid("bob", "order-2", "bob POST /pay order-2", []byte("r"))
+	ann := v.send("/operations", url.Values{"caller": {"ann"}}).Header().Get("Location")
+	require.Contains(t, v.search(url.Values{"caller": {"bob"}}), "order-2")
+	v.await("/operations", "No operation is open.")
+	page := v.await(ann, "1 found, as of")
+	require.Contains(t, page, "order-1")
+	require.NotContains(t, page, "order-2")
+
+	for range maxSearches {
+		v.send("/operations?since=never", nil)
+	}
+	require.Contains(t, v.send(ann, nil).Body.String(), "type the caller again")
+}
+
+func TestASearchGoesOnWhenItsTabIsInViewAgain(t *testing.T) {
+	v := newVisit(t, Options{ReadOnly: true})
+	v.paid("ann", "order-1", "ann POST /pay order-1", []byte("r"))
+	v.searches.store = unfinished{v.store}
+	id := v.searches.start(question{caller: "ann"})
+	s := v.searches.get(id)
+	s.mu.Lock()
+	s.idle.Reset(0)
+	s.mu.Unlock()
+	for abandoned := false; !abandoned; runtime.Gosched() {
+		s.mu.Lock()
+		abandoned = s.idle == nil
+		s.mu.Unlock()
+	}
+	require.ErrorIs(t, s.state().err, errAbandoned)
+	s.store = v.store
+	require.Contains(t, v.await(question{}.link(id), "1 found, as of"), "order-1")
 }

@@ -49,8 +49,9 @@ type Console struct {
 	surveyor *inboxops.Surveyor
 	pages    *http.ServeMux
 
-	batches      batches[ops.Batch]
-	eventBatches batches[inboxops.Batch]
+	// A plan is kept from its review to its confirmation, so that exactly what was shown is applied.
+	batches      recent[ops.Batch]
+	eventBatches recent[inboxops.Batch]
 
 	withTimeout func(context.Context, time.Duration) (context.Context, context.CancelFunc) // tests have no deadline
 
@@ -65,7 +66,9 @@ func newConsole(target *open.Target, s store.Store, o Options) *Console {
 	surveyor := inboxops.NewSurveyor(inboxes, s.Values())
 	c := &Console{
 		Options: o, target: target, store: s, guard: newGuard(o.HostName), withTimeout: context.WithTimeout,
-		monitor: &monitor{store: s, surveyor: surveyor}, inboxes: inboxes, surveyor: surveyor, searches: &searches{store: s}, pages: http.NewServeMux(),
+		monitor: &monitor{store: s, surveyor: surveyor}, inboxes: inboxes, surveyor: surveyor, pages: http.NewServeMux(),
+		searches: &searches{store: s, recent: recent[search]{limit: maxSearches}},
+		batches:  recent[ops.Batch]{limit: maxBatches}, eventBatches: recent[inboxops.Batch]{limit: maxBatches},
 	}
 	c.pages.HandleFunc("GET /{$}", c.overview)
 	c.pages.HandleFunc("GET /operations", c.list)

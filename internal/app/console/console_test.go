@@ -199,7 +199,7 @@ func TestACompletedRecordOfIdemShowsNoTime(t *testing.T) {
 	require.NotContains(t, page, " ago<")
 }
 
-func TestOnlyAPersonStartsASearch(t *testing.T) {
+func TestTheListHasTheOldestOpenOperations(t *testing.T) {
 	v := newVisit(t, Options{})
 	pipe := v.redis().Pipeline()
 	pipe.Do(t.Context(), "idem", "oldest", "begin", "f", "o", 600000)
@@ -212,9 +212,7 @@ func TestOnlyAPersonStartsASearch(t *testing.T) {
 	require.Equal(t, maxRows, strings.Count(v.await("/operations", "202 open, the oldest 200 shown"), "/operations/show?key="))
 	v.do("config", "set", "idem-protect", "no")
 	v.do("flushall")
-	require.Contains(t, v.send("/operations?search=1", nil).Body.String(), "202 open")
 	v.await("/operations", "No operation is open.")
-	require.Contains(t, v.send("/operations?search=1", nil).Body.String(), "The search was stopped.")
 	v.do("dedup", "a", "claim", 600000, "label", "acct_17")
 	v.do("dedup", "b", "claim", 600000, "label", "acct_18")
 	require.NotContains(t, v.await("/operations?find=_17", "1 found, as of"), "acct_18")

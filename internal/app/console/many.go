@@ -2,14 +2,12 @@ package console
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
@@ -18,41 +16,6 @@ import (
 
 // maxBatches is how many plans wait for their confirmation at most. An older one must be reviewed again.
 const maxBatches = 4
-
-// batches keeps each plan from its review to its confirmation, so that exactly what was shown is applied.
-type batches[Batch any] struct {
-	mu      sync.Mutex
-	waiting []waitingBatch[Batch]
-}
-
-type waitingBatch[Batch any] struct {
-	id    string
-	batch *Batch
-}
-
-func (s *batches[Batch]) keep(b *Batch) (id string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	id = rand.Text()
-	s.waiting = append(s.waiting, waitingBatch[Batch]{id, b})
-	if len(s.waiting) > maxBatches {
-		s.waiting = slices.Delete(s.waiting, 0, 1)
-	}
-	return id
-}
-
-// take removes the plan with this id and returns it. It returns nil if there is none, so a plan is applied only once.
-func (s *batches[Batch]) take(id string) *Batch {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	i := slices.IndexFunc(s.waiting, func(b waitingBatch[Batch]) bool { return b.id == id })
-	if i < 0 {
-		return nil
-	}
-	b := s.waiting[i].batch
-	s.waiting = slices.Delete(s.waiting, i, i+1)
-	return b
-}
 
 // manyPage is the body of the pages that resolve many operations.
 type manyPage struct {

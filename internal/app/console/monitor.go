@@ -61,12 +61,7 @@ func (m *monitor) history() []sample {
 	}
 	asking := m.asking
 	m.mu.Unlock()
-	if asking != nil {
-		select {
-		case <-asking:
-		case <-time.After(pageWait):
-		}
-	}
+	waitForPage(asking)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.samples

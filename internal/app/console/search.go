@@ -3,27 +3,20 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
-	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
 const (
 	maxRows       = 200
 	progressEvery = 500 * time.Millisecond
-	abandonAfter  = 10 * time.Second // without a browser that asks for the progress
 )
-
-var errAbandoned = errors.New("the search was stopped")
 
 // row is an operation in the list.
 type row struct {
@@ -49,11 +42,11 @@ func questionOf(form url.Values) question {
 	return question{Text: field("find"), Since: field("since"), Until: field("until")}
 }
 
-// link returns the address of the results of the search with this id. With the id 0, it starts a search without a caller.
-func (q question) link(id int) string {
+// link returns the address of the results of the search with this id. Without an id, it starts a search without a caller.
+func (q question) link(id string) string {
 	form := url.Values{"find": {q.Text}, "since": {q.Since}, "until": {q.Until}}
-	if id != 0 {
-		form.Set("search", strconv.Itoa(id))
+	if id != "" {
+		form.Set("search", id)
 	}
 	return "/operations?" + form.Encode()
 }
@@ -83,70 +76,15 @@ type listing struct {
 	ByClaim            bool // the text of the field has matched one claim of a caller, so the rows can have several callers
 	Began              time.Time
 	Problem            *notice
+	ID                 string // lets the form refer to the caller of this search
 
-	id     int
 	within ops.Period
 	seen   map[string]bool // the keys of all rows, also of those that are not shown
 	err    error
 }
 
-// searches runs one search at a time, for all browsers. Only a person starts one, never the script.
-type searches struct {
-	store store.Store
-
-	mu   sync.Mutex
-	now  listing
-	stop context.CancelCauseFunc
-	idle *time.Timer
-	done chan struct{}
-}
-
-// start begins a search unless the same one is running. It returns its id when it has ended, or after pageWait.
-func (s *searches) start(q question, period ops.Period) int {
-	s.mu.Lock()
-	l := s.now
-	if l.question != q || !l.Running {
-		if l.Running {
-			s.stop(errAbandoned)
-		}
-		ctx, stop := context.WithCancelCause(context.Background())
-		s.now = listing{question: q, Running: true, Began: time.Now(), id: l.id + 1, within: period}
-		s.stop, s.done, s.idle = stop, make(chan struct{}), time.AfterFunc(abandonAfter, func() { stop(errAbandoned) })
-		go s.run(ctx, s.now, s.done)
-	}
-	id, done := s.now.id, s.done
-	s.mu.Unlock()
-	select {
-	case <-done:
-	case <-time.After(pageWait):
-	}
-	return id
-}
-
-func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
-	defer close(done)
-	update := func(change func(*listing)) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.now.id == fresh.id {
-			change(&s.now)
-		}
-	}
-	err := patiently(ctx, s.store, func() error {
-		update(func(l *listing) { *l = fresh })
-		since := fresh.within.Since.WithLag(ctx, s.store.Operations(), fresh.Text != "" || fresh.ByCaller())
-		update(func(l *listing) { l.within.Since = since })
-		query := inboxops.Query{Query: ops.Query{Key: fresh.Text, Since: since.InStore(), Until: fresh.within.Until.Time}}
-		if fresh.ByCaller() {
-			return s.searchCaller(ctx, fresh.caller, query, update)
-		}
-		return s.search(ctx, fresh.question, query, update)
-	})
-	update(func(l *listing) { l.Running, l.err = false, err })
-}
-
-// search takes the quick steps first, so that their rows are shown while it reads all records.
-func (s *searches) search(ctx context.Context, q question, query inboxops.Query, update func(func(*listing))) error {
+// searchText takes the quick steps first, so that their rows are shown while it reads all records.
+func (s *search) searchText(ctx context.Context, q question, query inboxops.Query, update func(func(*listing))) error {
 	named := slices.DeleteFunc(ops.LookByText(ctx, s.store.Operations(), q.Text), query.Excludes)
 	update(func(l *listing) { l.add(named, true) })
 	_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: q.Text, Since: query.Since, Until: query.Until}, func(p ops.Progress) {
@@ -235,41 +173,31 @@ func (l *listing) add(found []ops.Operation, named bool) {
 	l.Rows = l.Rows[:min(len(l.Rows), maxRows)]
 }
 
-// state returns the search with this id, and keeps it running.
-func (s *searches) state(id int, q question) listing {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if id == 0 || id != s.now.id {
-		return listing{question: q, err: errAbandoned}
-	}
-	s.idle.Reset(abandonAfter)
-	l := s.now
-	l.Rows = slices.Clone(l.Rows)
-	return l
-}
-
 func (c *Console) list(w http.ResponseWriter, r *http.Request) {
-	query := r.URL.Query()
-	q := questionOf(query)
-	period, err := q.period()
-	if err != nil {
-		l := listing{question: q, Problem: &notice{warn, "Nothing was searched.", "Correct the period, or leave it empty.", err.Error()}}
-		c.page(w, http.StatusBadRequest, "operations", frame{Title: "Operations", Tab: "operations", Body: &l})
+	q, id := questionOf(r.URL.Query()), r.URL.Query().Get("search")
+	if id == "" {
+		id = c.searches.start(q)
+	}
+	l := listing{question: q}
+	f, status := frame{Title: "Operations", Tab: "operations", Body: &l}, http.StatusOK
+	s := c.searches.get(id)
+	if s == nil {
+		l.Problem = new(searchIsGone)
+		c.page(w, status, "operations", f)
 		return
 	}
-	id, err := strconv.Atoi(query.Get("search"))
-	if err != nil {
-		id = c.searches.start(q, period)
-	}
-	l := c.searches.state(id, q)
-	f := frame{Title: "Operations", Tab: "operations", Body: &l}
-	switch {
+	s.resume()
+	l = s.state()
+	l.ID = id
+	switch _, badPeriod := l.period(); {
+	case badPeriod != nil:
+		status, l.Problem = http.StatusBadRequest, &notice{warn, "Nothing was searched.", "Correct the period, or leave it empty.", badPeriod.Error()}
 	case l.Running:
 		f.Poll, f.PollMilli = q.link(id), progressEvery.Milliseconds()
-	case errors.Is(l.err, errAbandoned):
-		l.Problem = &notice{neutral, "The search was stopped.", "Its page was not in view, or another search has begun. Search again.", ""}
 	case l.err != nil:
 		l.Problem = new(trouble(c.target.Explain(l.err)))
 	}
-	c.page(w, http.StatusOK, "operations", f)
+	c.page(w, status, "operations", f)
 }
+
+var searchIsGone = notice{neutral, "The console no longer has this search.", "Search again. If the search had a caller, type the caller again.", ""}

@@ -1,0 +1,131 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/inboxops"
+	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/store"
+)
+
+const (
+	maxSearches  = 100
+	abandonAfter = 10 * time.Second // without a browser that asks for the progress
+)
+
+var errAbandoned = errors.New("the search was stopped")
+
+// searches has the searches of all browsers. None of them disturbs another.
+type searches struct {
+	store store.Store
+	recent[search]
+}
+
+// start begins a search unless the same one is running. It returns its id when it has ended, or after pageWait.
+//
+// A search with a wrong period does not run. It is kept all the same, so that the corrected one has its caller.
+func (all *searches) start(q question) (id string) {
+	if id = all.find(func(s *search) bool { return s.question == q && s.state().Running }); id != "" {
+		return id
+	}
+	s := &search{store: all.store, question: q, shown: &listing{question: q}}
+	if _, err := q.period(); err == nil {
+		s.mu.Lock()
+		done := s.begin()
+		s.mu.Unlock()
+		waitForPage(done)
+	}
+	return all.keep(s)
+}
+
+// waitForPage returns when done is closed, or after pageWait. done may be nil.
+func waitForPage(done <-chan struct{}) {
+	if done != nil {
+		select {
+		case <-done:
+		case <-time.After(pageWait):
+		}
+	}
+}
+
+// search is one question, and its latest answer. It runs only while its page is in view.
+type search struct {
+	store store.Store
+	question
+
+	mu    sync.Mutex
+	shown *listing
+	idle  *time.Timer // abandons the run. It is nil between runs
+}
+
+// state returns what to show, and keeps the search running.
+func (s *search) state() listing {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.idle != nil {
+		s.idle.Reset(abandonAfter)
+	}
+	l := *s.shown
+	l.Rows = slices.Clone(l.Rows)
+	return l
+}
+
+// resume runs the search again if it was abandoned.
+func (s *search) resume() {
+	var done <-chan struct{}
+	s.mu.Lock()
+	if s.idle == nil && errors.Is(s.shown.err, errAbandoned) {
+		done = s.begin()
+	}
+	s.mu.Unlock()
+	waitForPage(done)
+}
+
+// begin starts a run. s.mu is held.
+func (s *search) begin() (done chan struct{}) {
+	ctx, stop := context.WithCancelCause(context.Background())
+	l := &listing{question: s.question, Running: true, Began: time.Now()}
+	s.shown = l
+	done, s.idle = make(chan struct{}), time.AfterFunc(abandonAfter, func() { stop(errAbandoned) })
+	go func() {
+		defer close(done)
+		defer stop(nil)
+		err := s.fill(ctx, l)
+		if err != nil && ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.idle.Stop()
+		l.Running, l.err, l.seen = false, err, nil
+		s.idle = nil
+	}()
+	return done
+}
+
+// fill asks the store, and changes l only while s.mu is held.
+func (s *search) fill(ctx context.Context, l *listing) error {
+	update := func(change func(*listing)) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		change(l)
+	}
+	period, err := s.period()
+	if err != nil {
+		return err
+	}
+	return patiently(ctx, s.store, func() error {
+		within := period
+		within.Since = period.Since.WithLag(ctx, s.store.Operations(), s.Text != "" || s.ByCaller())
+		update(func(l *listing) { *l = listing{question: s.question, Running: true, Began: l.Began, within: within} })
+		query := inboxops.Query{Query: ops.Query{Key: s.Text, Since: within.Since.InStore(), Until: within.Until.Time}}
+		if s.ByCaller() {
+			return s.searchCaller(ctx, s.caller, query, update)
+		}
+		return s.searchText(ctx, s.question, query, update)
+	})
+}
