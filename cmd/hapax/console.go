@@ -33,7 +33,7 @@ newest operations in any state, and keeps the caller out of URLs. If a label is 
 the key and the caller. That needs the default prefix, and keys that are not separated by route. Otherwise
 use 'hapax ops show'.
 
-The charts can have gaps, because the console asks the store only while the overview is visible. "Lasts about"
+The charts can have gaps, because the console asks the store only while a page is visible. "Lasts about"
 extends the growth of that time, and ignores that records expire. A file of decisions may have 16 MiB.
 
 ` + storeHelp

@@ -12,11 +12,13 @@ import (
 	"github.com/hapaxkv/hapax/httpidem"
 )
 
+const searchHasEnded = `!document.querySelector("#progress progress")`
+
 // followOldest opens the first operation of the list. It waits for the end of the search, because until then the
 // page replaces the rows, and older ones may come.
 func (b browser) followOldest() {
 	b.t.Helper()
-	b.until("!document.body.dataset.poll")
+	b.until(searchHasEnded)
 	b.follow("#found a")
 }
 
@@ -25,7 +27,7 @@ func (b browser) search(text string) {
 	b.t.Helper()
 	b.write("find", text)
 	b.follow("#search button")
-	b.until("!document.body.dataset.poll")
+	b.until(searchHasEnded)
 }
 
 // decide fills in the form of an operation that has happened, and goes on to the confirmation.

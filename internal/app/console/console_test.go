@@ -30,7 +30,8 @@ import (
 // visit is a console with a server of its own.
 type visit struct {
 	*Console
-	t *testing.T
+	t    *testing.T
+	plug *plug // between the console and its server
 }
 
 func newVisit(t *testing.T, o Options, flags ...string) visit {
@@ -39,7 +40,9 @@ func newVisit(t *testing.T, o Options, flags ...string) visit {
 	target, err := open.Parse(addr, "")
 	require.NoError(t, err)
 	// The client and the pages have no deadlines, so that a machine that stalls fails no test.
-	v := visit{newConsole(target, hapaxstore.New(hapax.New(redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, WriteTimeout: -1}))), o), t}
+	rdb, between := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, WriteTimeout: -1}), new(plug)
+	rdb.AddHook(between)
+	v := visit{newConsole(target, hapaxstore.New(hapax.New(rdb)), o), t, between}
 	v.withTimeout = func(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
@@ -236,7 +239,7 @@ func TestOverviewExplainsWhatItCannotAsk(t *testing.T) {
 	} {
 		target, err := open.Parse(url, "")
 		require.NoError(t, err)
-		other := visit{New(target, Options{}), t}
+		other := visit{Console: New(target, Options{}), t: t}
 		other.await("/", text)
 		require.NoError(t, other.Close())
 	}

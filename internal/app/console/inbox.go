@@ -31,6 +31,7 @@ type inboxPage struct {
 	Dead      []inboxops.Event // the newest
 	Problem   *notice          // with these
 
+	Listed      bool // the page has the list of events
 	Form        url.Values
 	Filtered    bool
 	Events      []inboxops.Event
@@ -74,7 +75,8 @@ func (c *Console) inboxTrouble(err error) notice {
 }
 
 // showInbox serves the inbox page. An automatic refresh updates only the routes and the dead letters. The list of
-// events stays, so that rows do not move under the pointer, and only a person starts a search.
+// events stays, so that rows do not move under the pointer, and only a person starts a search. A page that lacks the
+// list, as in an outage, loads again as soon as it can have one.
 func (c *Console) showInbox(w http.ResponseWriter, r *http.Request) {
 	p := &inboxPage{Form: r.URL.Query()}
 	ctx, cancel := c.withTimeout(r.Context(), askTimeout)
@@ -87,19 +89,26 @@ func (c *Console) showInbox(w http.ResponseWriter, r *http.Request) {
 		}
 		p.Dead, _, err = inboxops.List(ctx, c.inboxes, inboxops.Selection{Filter: inbox.Filter{State: inbox.Dead, NewestFirst: true}}, maxDeadRows, nil)
 	}
+	if err == nil && len(p.Routes) > 0 && !p.Form.Has("live") {
+		err = c.searchEvents(r.Context(), p)
+		p.Listed = err == nil
+	}
+	f := frame{Title: "Inbox", Tab: "inbox", Poll: "/inbox?live", PollMilli: pollEvery.Milliseconds(), Body: p}
+	if p.Form.Get("live") == "unlisted" || !p.Form.Has("live") && !p.Listed {
+		f.Poll, f.Reload = "/inbox?live=unlisted", err == nil && len(p.Routes) > 0
+	}
 	if err != nil {
 		p.Problem = new(c.inboxTrouble(err))
-	} else if !p.Form.Has("live") {
-		c.searchEvents(r.Context(), p)
 	}
-	c.page(w, http.StatusOK, "inbox", frame{Title: "Inbox", Tab: "inbox", Poll: "/inbox?live", PollMilli: pollEvery.Milliseconds(), Body: p})
+	c.page(w, http.StatusOK, "inbox", f)
 }
 
-func (c *Console) searchEvents(ctx context.Context, p *inboxPage) {
+// searchEvents fills in the list. It returns only the error of an outage, and shows any other one in the list.
+func (c *Console) searchEvents(ctx context.Context, p *inboxPage) error {
 	s, err := selectionOf(p.Form)
 	if err != nil {
 		p.ListProblem = &notice{warn, "That selects no event.", "", err.Error()}
-		return
+		return nil
 	}
 	ctx, cancel := c.withTimeout(ctx, searchTimeout)
 	defer cancel()
@@ -112,6 +121,8 @@ func (c *Console) searchEvents(ctx context.Context, p *inboxPage) {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		p.ListProblem = &notice{warn, "The search was stopped after " + span(searchTimeout) + ".", "Choose a route, a state or a period, or use `hapax inbox list`.", ""}
+	case err != nil && away(err):
+		return err
 	case err != nil:
 		p.ListProblem = new(c.inboxTrouble(err))
 	case more:
@@ -119,6 +130,7 @@ func (c *Console) searchEvents(ctx context.Context, p *inboxPage) {
 	case p.Events == nil:
 		p.WhyNone = inboxops.WhyNone(ctx, c.inboxes, s)
 	}
+	return nil
 }
 
 // pageLink returns the link to the same search from another event on.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -47,3 +48,20 @@ func samplesOf(samples []sample, id slotmap.ID) (own []sample) {
 	}
 	return own
 }
+
+// outage returns why the store, or one of its groups, cannot serve at the moment. Otherwise it returns nil.
+func (s sample) outage() error {
+	if s.Loading {
+		return errLoading
+	} else if s.err != nil && away(s.err) {
+		return s.err
+	}
+	for _, g := range s.groups {
+		if g.err != nil && away(g.err) {
+			return g.err
+		}
+	}
+	return nil
+}
+
+var errLoading = errors.New("LOADING the store is not ready")

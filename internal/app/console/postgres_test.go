@@ -19,7 +19,7 @@ func TestConsoleOnPostgres(t *testing.T) {
 	t.Parallel()
 	target, err := open.Parse(testserver.StartPostgres(t).URL()+"&connect_timeout=60", "")
 	require.NoError(t, err)
-	v := visit{New(target, Options{}), t}
+	v := visit{Console: New(target, Options{}), t: t}
 	defer v.Close()
 	v.withTimeout = func(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)

@@ -48,6 +48,7 @@ type frame struct {
 	Options
 	Poll      string // where the script gets the next state of the page, if it changes
 	PollMilli int64
+	Reload    bool // the script loads its whole page again, and does not show this one
 	Body      any
 }
 

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -186,13 +187,18 @@ func (c *Console) list(w http.ResponseWriter, r *http.Request) {
 		c.page(w, status, "operations", f)
 		return
 	}
-	s.resume()
-	l = s.state()
-	l.ID = id
+	if l = s.state(); l.isLive() {
+		s.follow(last(c.monitor.history()))
+		l = s.state()
+	}
+	if l.ID = id; l.isLive() {
+		f.Poll, f.PollMilli = q.link(id), pollEvery.Milliseconds()
+	}
 	switch _, badPeriod := l.period(); {
 	case badPeriod != nil:
 		status, l.Problem = http.StatusBadRequest, &notice{warn, "Nothing was searched.", "Correct the period, or leave it empty.", badPeriod.Error()}
-	case l.Running:
+	case l.Running, errors.Is(l.err, errAbandoned):
+		l.Running = true
 		f.Poll, f.PollMilli = q.link(id), progressEvery.Milliseconds()
 	case l.err != nil:
 		l.Problem = new(trouble(c.target.Explain(l.err)))

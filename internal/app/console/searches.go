@@ -10,11 +10,13 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
 const (
 	maxSearches  = 100
 	abandonAfter = 10 * time.Second // without a browser that asks for the progress
+	restFactor   = 10               // between two refreshes, the list rests this many times as long as the last one took
 )
 
 var errAbandoned = errors.New("the search was stopped")
@@ -35,7 +37,7 @@ func (all *searches) start(q question) (id string) {
 	s := &search{store: all.store, question: q, shown: &listing{question: q}}
 	if _, err := q.period(); err == nil {
 		s.mu.Lock()
-		done := s.begin()
+		done := s.begin(true)
 		s.mu.Unlock()
 		waitForPage(done)
 	}
@@ -60,6 +62,7 @@ type search struct {
 	mu    sync.Mutex
 	shown *listing
 	idle  *time.Timer // abandons the run. It is nil between runs
+	ended time.Time   // when shown got its outcome
 }
 
 // state returns what to show, and keeps the search running.
@@ -74,22 +77,42 @@ func (s *search) state() listing {
 	return l
 }
 
-// resume runs the search again if it was abandoned.
-func (s *search) resume() {
+// isLive reports whether the page must go on asking after the search has ended. That is so after an outage, and for the
+// list of open operations. Only a person repeats a search for a key or a caller, because that reads every record.
+func (l *listing) isLive() bool {
+	if l.err != nil {
+		return errors.Is(l.err, errAbandoned) || errors.Is(l.err, leader.ErrIncomplete) || away(l.err)
+	}
+	return !l.Running && !l.Began.IsZero() && l.Text == "" && !l.ByCaller()
+}
+
+// follow runs a live search again if that is due. latest is the last status of the store, which shows an outage sooner
+// than the next refresh would, and shows its end without a scan.
+func (s *search) follow(latest sample) {
 	var done <-chan struct{}
 	s.mu.Lock()
-	if s.idle == nil && errors.Is(s.shown.err, errAbandoned) {
-		done = s.begin()
+	isNews, l := latest.at.After(s.ended), s.shown
+	switch {
+	case !l.isLive():
+	case l.err == nil && isNews && latest.outage() != nil:
+		l.err, s.ended = latest.outage(), latest.at
+	case s.idle != nil:
+	case errors.Is(l.err, errAbandoned), l.err != nil && isNews && latest.outage() == nil:
+		done = s.begin(true)
+	case l.err == nil && time.Since(s.ended) >= max(sampleEvery, restFactor*s.ended.Sub(l.Began)):
+		done = s.begin(false)
 	}
 	s.mu.Unlock()
 	waitForPage(done)
 }
 
-// begin starts a run. s.mu is held.
-func (s *search) begin() (done chan struct{}) {
+// begin starts a run. Without showsProgress, the last answer stays on the page until the run has ended. s.mu is held.
+func (s *search) begin(showsProgress bool) (done chan struct{}) {
 	ctx, stop := context.WithCancelCause(context.Background())
 	l := &listing{question: s.question, Running: true, Began: time.Now()}
-	s.shown = l
+	if showsProgress {
+		s.shown = l
+	}
 	done, s.idle = make(chan struct{}), time.AfterFunc(abandonAfter, func() { stop(errAbandoned) })
 	go func() {
 		defer close(done)
@@ -102,7 +125,7 @@ func (s *search) begin() (done chan struct{}) {
 		defer s.mu.Unlock()
 		s.idle.Stop()
 		l.Running, l.err, l.seen = false, err, nil
-		s.idle = nil
+		s.shown, s.idle, s.ended = l, nil, time.Now()
 	}()
 	return done
 }

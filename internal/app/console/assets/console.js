@@ -38,12 +38,20 @@ async function copy(event) {
   button.textContent = copied ? "Copied" : "Copy the selected text";
 }
 
+// holdsSelection tells whether a person has selected text in the rows of a list, for example to copy a key.
+function holdsSelection(part) {
+  const selection = getSelection();
+  return "selectable" in part.dataset && !selection.isCollapsed && part.querySelector("table")?.contains(selection.anchorNode);
+}
+
 // show takes the live parts of a newer page. It keeps the keyboard's place.
 function show(page) {
+  if ("reload" in page.body.dataset) return location.reload();
   for (const part of document.querySelectorAll("[data-live]")) {
     const next = page.getElementById(part.id);
     if (next.innerHTML === part.innerHTML) continue;
     if (part.querySelector("a:active, button:active")) continue; // the click would be lost
+    if (holdsSelection(part) && !next.querySelector(".note")) continue; // a warning counts for more
     const name = (control) => control.href ?? control.id;
     const focused = part.contains(document.activeElement) && name(document.activeElement);
     part.replaceChildren(...next.childNodes);
@@ -51,6 +59,7 @@ function show(page) {
   }
   document.title = page.title;
   document.body.dataset.poll = page.body.dataset.poll;
+  document.body.dataset.pollMs = page.body.dataset.pollMs;
 }
 
 // A page that nobody sees asks for nothing, so the console leaves the store alone.
