@@ -72,8 +72,7 @@ func health(samples []sample, nodes []node, rooms []room) []finding {
 
 // finish adds what concerns the whole store, and puts the worst first. There is at least one finding.
 func (f findings) finish(s sample) []finding {
-	f.inboxes(s.routes)
-	f.warnings(s.gatewayWarnings)
+	f.gateways(s)
 	f.sort()
 	switch {
 	case len(f) > 0:

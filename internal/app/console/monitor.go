@@ -24,9 +24,14 @@ type sample struct {
 	at      time.Time
 	err     error
 	members []string // addresses of the nodes of a cluster, the leader first; nil if the user may not ask
-	routes  []inboxops.Route
+
+	routes    []inboxops.Route
+	routesErr error // with it, routes may have some
 
 	gatewayWarnings []string
+	gatewaysStopped time.Time // zero unless the last one has stopped
+	gatewaysErr     error
+
 	knowsAllBackups bool // each member has told its backup
 
 	groups []groupSample // not nil if there are several
@@ -43,7 +48,7 @@ type monitor struct {
 	surveyor *inboxops.Surveyor
 
 	// Only take uses these.
-	inboxesDenied, registryDenied bool
+	inboxesDenied, registryDenied error
 	backups                       nodeBackups
 
 	mu      sync.Mutex
@@ -87,8 +92,7 @@ func (m *monitor) take(before sample) {
 	if s.err != nil || s.Replication.Follows || s.lacksGroup() {
 		findLeader(context.Background(), m.store)
 	} else if s.System != "" && !s.Loading {
-		s.routes = unlessDenied(&m.inboxesDenied, func() ([]inboxops.Route, error) { return m.surveyor.Survey(ctx, "") }) // the page of the inbox shows the error
-		s.gatewayWarnings = unlessDenied(&m.registryDenied, func() ([]string, error) { return registry.Warnings(ctx, m.store.Values()) })
+		m.askGateways(ctx, &s)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,14 +101,34 @@ func (m *monitor) take(before sample) {
 	m.asking = nil
 }
 
+// askGateways adds what the gateways keep in the store.
+func (m *monitor) askGateways(ctx context.Context, s *sample) {
+	s.routesErr = unlessDenied(&m.inboxesDenied, func() (err error) {
+		s.routes, err = m.surveyor.Survey(ctx, "")
+		return err
+	})
+	s.gatewaysErr = unlessDenied(&m.registryDenied, func() (err error) {
+		if s.gatewayWarnings, err = registry.Warnings(ctx, m.store.Values()); err == nil {
+			s.gatewaysStopped, err = registry.StoppedAt(ctx, m.store.Values())
+		}
+		return err
+	})
+}
+
 // unlessDenied stops asking after the user has lacked a permission, because that would fill the ACL log.
-func unlessDenied[T any](denied *bool, ask func() (T, error)) (answer T) {
-	if !*denied {
-		var err error
-		answer, err = ask()
-		*denied = err != nil && says(err, "NOPERM")
+func unlessDenied(denied *error, ask func() error) error {
+	if *denied != nil {
+		return *denied
 	}
-	return answer
+	switch err := ask(); {
+	case store.LacksTable(err): // only httpidem uses this database
+		return nil
+	case err != nil && lacksPermission(err):
+		*denied = err
+		return err
+	default:
+		return err
+	}
 }
 
 func (m *monitor) ask(ctx context.Context, before sample) sample {

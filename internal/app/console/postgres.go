@@ -4,8 +4,7 @@ package console
 func (o *overview) describePostgres(s sample) {
 	var all findings
 	all.operations(s)
-	all.inboxes(s.routes)
-	all.warnings(s.gatewayWarnings)
+	all.gateways(s)
 	all.warnings(s.Warnings)
 	all.sort()
 	if len(all) == 0 {
