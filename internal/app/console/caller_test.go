@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -153,4 +154,19 @@ func TestASearchGoesOnWhenItsTabIsInViewAgain(t *testing.T) {
 	require.ErrorIs(t, s.state().err, errAbandoned)
 	s.store = v.store
 	require.Contains(t, v.await(question{}.link(id), "1 found, as of"), "order-1")
+}
+
+func TestAClaimFindsTheCallerOfAScopeWithOnlyThatClaim(t *testing.T) {
+	v := newVisit(t, Options{ReadOnly: true})
+	v.paid("17", "order-1", "17 POST /pay order-1", []byte("r"))
+	v.paid("17", "order-2", "a custom label", []byte("r"))
+	v.paid("Lee, Ann", "order-3", "Lee, Ann POST /pay order-3", []byte("r"))
+	require.Contains(t, v.search(url.Values{"caller": {"sub=17"}}), "also try the value", "the store knows no scope")
+	v.remember("jwt:sub", time.Now())
+	for _, c := range [][3]string{
+		{"sub=17", "", ">1 found"}, {"sub=17", "order-2", ">1 found"}, {"sub=Lee%2C%20Ann", "", ">1 found"},
+		{"org_id=17", "", ">0 found"}, {"sub=1", "", ">0 found"},
+	} {
+		require.Contains(t, v.search(url.Values{"caller": {c[0]}, "find": {c[1]}}), c[2], c)
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
@@ -45,6 +46,11 @@ func FindKey(ctx context.Context, s store.Store, q Query, report func(ops.Progre
 }
 
 func findKey(ctx context.Context, s store.Store, q Query, report func(ops.Progress)) (found Found, err error) {
+	if claim, _, _ := strings.Cut(q.Caller, "="); q.OrClaim && ops.IsClaim(q.Caller) {
+		// A label has the value of a single claim without its name. Without the scope, org_id=17 would find the user 17.
+		// After an error nothing more is matched, and an empty result advises to search for the value.
+		q.OrValue, _ = registry.HasScope(ctx, s.Values(), "jwt:"+claim)
+	}
 	if q.Caller != "" {
 		found.Found, err = ops.FindCaller(ctx, s.Operations(), q.Query, report)
 		return found, err

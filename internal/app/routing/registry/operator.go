@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
@@ -21,4 +22,15 @@ func StoppedAt(ctx context.Context, values store.Values) (last time.Time, err er
 		}
 	}
 	return last, nil
+}
+
+// HasScope reports whether the store remembers a route with this scope. The routes of stopped gateways count too.
+func HasScope(ctx context.Context, values store.Values, scope string) (bool, error) {
+	d, err := load(ctx, values)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(d.Entries, func(e entry) bool {
+		return slices.ContainsFunc(e.Routes, func(p routing.Place) bool { return p.Naming["scope"] == scope })
+	}), nil
 }
