@@ -45,6 +45,9 @@ func describeEvent(e inboxops.Event, request *inbox.Event, layouts []routing.Lay
 	field("Type", cell(e.Type))
 	field("Sender's id", cell(e.SenderID))
 	field("State", fmt.Sprintf("%s (%s)", e.Standing(), termtext.Line(e.Meaning())))
+	if caution := e.Caution(); caution != "" {
+		field("Note", caution)
+	}
 	field("Received", moment(time.Until(e.Received)))
 	if e.State == inbox.Waiting && !e.Due.IsZero() {
 		field("Due", moment(time.Until(e.Due)))

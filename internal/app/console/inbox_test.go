@@ -2,8 +2,10 @@ package console
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -48,4 +50,31 @@ func TestOnlyAConfirmedPlanChangesTheInbox(t *testing.T) {
 	require.Equal(t, []string{"after the review"}, b.IDs(inbox.Filter{}, 10))
 	require.Equal(t, http.StatusNotFound, v.send(eventLink(b.Route, "a"), nil).Code)
 	require.Contains(t, v.send("/inbox?since=yesterday", nil).Body.String(), "That selects no event.")
+}
+
+func TestAFailedAttemptMayHaveTakenEffect(t *testing.T) {
+	v := newVisit(t, Options{})
+	for key, want := range map[string]string{"lease": "may have taken effect", "hold": "nothing was done"} {
+		claim := []any{"dedup", key, "claim", 600000, "retain", 600000, "fingerprint", "f"}
+		if key == "hold" {
+			claim = append(claim, "hold")
+		}
+		v.do("dedup", key, "abandon", v.do(claim...).([]any)[1])
+		require.Contains(t, v.await(operationLink(key), "released"), want)
+	}
+
+	for _, c := range []struct {
+		state   inbox.State
+		attempt inbox.Attempt
+		warns   bool
+	}{
+		{inbox.Dead, inbox.Attempt{Status: 500}, true}, {inbox.Waiting, inbox.Attempt{Answer: "EOF"}, true},
+		{inbox.Dead, inbox.Attempt{Status: 400}, false}, {inbox.Dead, inbox.Attempt{Answer: inbox.NotBegunAnswer}, false},
+		{inbox.Delivered, inbox.Attempt{Status: 500}, false},
+	} {
+		w, e := httptest.NewRecorder(), inboxops.Event{}
+		e.State, e.Attempts = c.state, []inbox.Attempt{c.attempt, {Status: 429}}
+		v.page(w, http.StatusOK, "event", frame{Body: eventPage{Event: e}})
+		require.Equal(t, c.warns, strings.Contains(w.Body.String(), "may have taken effect"), "%+v", c)
+	}
 }

@@ -3,6 +3,7 @@ package inboxops
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
@@ -48,6 +49,16 @@ func (e Event) Meaning() string {
 		return "its time for retries has ended. It stays until you retry or drop it"
 	}
 	return e.Wait().Long
+}
+
+// Caution warns a person who would take an undelivered event for one that the service has not handled. Otherwise it
+// returns "".
+func (e Event) Caution() string {
+	inDoubt := func(a inbox.Attempt) bool { return a.Status >= 500 || a.Status == 0 && reachedService(a) }
+	if e.State == inbox.Delivered || !slices.ContainsFunc(e.Attempts, inDoubt) {
+		return ""
+	}
+	return "An attempt got a server error or no answer, so the webhook may have taken effect."
 }
 
 // NumberOf returns the number of the attempt with this index. Earlier attempts may be forgotten.

@@ -15,6 +15,14 @@ var meanings = map[State]string{
 // Meaning explains the state to a person.
 func (s State) Meaning() string { return meanings[s] }
 
+// Meaning explains the operation's state to a person. Lease mode also releases an attempt that has failed halfway.
+func (o Operation) Meaning() string {
+	if o.State == Released && o.Mode == Lease {
+		return "an attempt may have taken effect; the next request runs it again"
+	}
+	return o.State.Meaning()
+}
+
 // String returns the name that people read. Only JSON has the released name of Pending.
 func (s State) String() string {
 	if s == Pending {
