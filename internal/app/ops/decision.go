@@ -164,6 +164,18 @@ func (d Decision) isResponse() bool {
 	return err == nil
 }
 
+// hasBrokenJSON reports whether the response is text that was probably meant as JSON. Any text is a valid body, so this
+// only warns.
+func (d Decision) hasBrokenJSON() bool {
+	r, err := stored.Decode(d.Result)
+	if err != nil || !strings.HasPrefix(r.Header.Get("Content-Type"), "text/plain") {
+		return false
+	}
+	body := bytes.TrimLeft(r.Body, "\ufeff \t\r\n")
+	bare := bytes.TrimLeft(body, `'"`) // a shell or a spreadsheet may have left quotes around it
+	return (bytes.HasPrefix(bare, []byte("{")) || bytes.HasPrefix(bare, []byte("["))) && !json.Valid(body)
+}
+
 // These are the steps before a decision about an open operation, in the order of docs/operating/stuck.md. They do not
 // say "the worker", because a gateway that has died or given up leaves the service's handler running.
 const (
@@ -205,6 +217,9 @@ func (d Decision) Plan(o Operation) []string {
 	}
 	if d.Result != nil && !d.isResponse() && !json.Valid(d.Result) { // programs in Go may store any bytes
 		plan = append(plan, "The result is NOT JSON. If the packages for Python or Node run this operation, retries will get an error.")
+	}
+	if d.hasBrokenJSON() {
+		plan = append(plan, "The body begins like JSON, but is NOT JSON, so retries will get it as plain text. Check its commas, quotes and brackets.")
 	}
 	if !d.Happened && o.Result != nil {
 		plan = append(plan, "The worker has stored a response, so its handler HAS RUN.")
