@@ -2,7 +2,9 @@ package console
 
 import (
 	"context"
+	"maps"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
@@ -13,7 +15,8 @@ import (
 type eventsPlan struct {
 	*inboxops.Batch
 	inboxops.Verbs
-	ID string
+	ID   string
+	Back string // to the list with the same selection
 }
 
 // inboxOutcome is the body of the page after a confirmation.
@@ -42,8 +45,16 @@ func (c *Console) confirmEvents(w http.ResponseWriter, r *http.Request) {
 			"Nothing was changed. The events may have another state by now. To replay delivered events, select that state.", ""}})
 	default:
 		b.CheckSecrets(r.Context(), c.inboxes, c.layouts(r.Context()))
-		c.page(w, http.StatusOK, "confirm-events", frame{Title: "Confirm", Tab: "inbox", Body: eventsPlan{b, inboxops.VerbsOf(b.Action), c.eventBatches.keep(b)}})
+		c.page(w, http.StatusOK, "confirm-events", frame{Title: "Confirm", Tab: "inbox", Body: eventsPlan{b, inboxops.VerbsOf(b.Action), c.eventBatches.keep(b), listOf(r.PostForm)}})
 	}
+}
+
+// listOf returns the address of the events that a form selects.
+func listOf(form url.Values) string {
+	selection := maps.Clone(form)
+	selection.Del("token")
+	selection.Del("do")
+	return "/inbox?" + selection.Encode()
 }
 
 func (c *Console) changeEvents(w http.ResponseWriter, r *http.Request) {

@@ -89,9 +89,13 @@ func (c *Console) planOf(r *http.Request, p *manyPage) (err error) {
 	return err
 }
 
-// confirmMany shows what will happen. It changes nothing.
+// confirmMany shows what will happen. With the field "edit", it goes back to the filled form. It changes nothing.
 func (c *Console) confirmMany(w http.ResponseWriter, r *http.Request) {
 	p := manyPage{Form: r.PostForm}
+	if r.PostForm.Has("edit") {
+		c.page(w, http.StatusOK, "many", frame{Title: "Resolve many", Tab: "operations", Body: p})
+		return
+	}
 	if err := c.planOf(r, &p); err != nil {
 		p.Notice = &notice{bad, "Nothing was changed.", "", c.target.Explain(err).Error()}
 		c.page(w, http.StatusConflict, "many", frame{Title: "Nothing was changed", Tab: "operations", Body: p})

@@ -1,13 +1,16 @@
 package console
 
 import (
+	"html"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 )
 
 // stuckRequest returns the form that says that a stuck HTTP request has happened.
@@ -38,4 +41,38 @@ func TestABodyThatIsAlmostJSONGetsAWarning(t *testing.T) {
 			require.Equal(t, c.warns, strings.Contains(page, "is NOT JSON"), "%s %q", path, c.body)
 		}
 	}
+}
+
+// cancel sends the form behind the button Cancel, as the script does.
+func (v visit) cancel(page string) string {
+	v.t.Helper()
+	require.NotContains(v.t, page, v.guard.token)
+	found := regexp.MustCompile(`(?s)action="([^"]+)" id="cancel"(.*?)</form>`).FindStringSubmatch(page)
+	require.NotNil(v.t, found, page)
+	form := url.Values{}
+	for _, field := range regexp.MustCompile(`name="([^"]+)"(?: value="([^"]*)")?`).FindAllStringSubmatch(found[2], -1) {
+		form.Add(field[1], html.UnescapeString(field[2]))
+	}
+	form.Set("token", v.guard.token)
+	return v.send(found[1], form).Body.String()
+}
+
+func TestCancelKeepsWhatWasTyped(t *testing.T) {
+	v := newVisit(t, Options{})
+	form := v.stuckRequest()
+	form.Set("body", "paid\r\n<in full>")
+	form.Set("route", "/pay")
+	form.Set("state", "unknown")
+	for _, path := range []string{"/operations/confirm", "/operations/many/confirm"} {
+		page := v.cancel(v.send(path, form).Body.String())
+		for _, want := range []string{"paid\r\n&lt;in full&gt;</textarea>", `value="201"`, `value="happened" required checked`} {
+			require.Contains(t, page, want, path)
+		}
+		require.NotContains(t, page, "Nothing was changed")
+	}
+	require.Equal(t, ops.Unknown, v.look(form.Get("key")).State)
+
+	storetest.Open(t, v.inboxes).Put("a")
+	page := v.send("/inbox/confirm", url.Values{"token": {v.guard.token}, "do": {"drop"}, "state": {"waiting"}}).Body.String()
+	require.Contains(t, page, `href="/inbox?state=waiting">Cancel`)
 }
