@@ -52,6 +52,7 @@ type Console struct {
 	// A plan is kept from its review to its confirmation, so that exactly what was shown is applied.
 	batches      recent[ops.Batch]
 	eventBatches recent[inboxops.Batch]
+	outcomes     recent[finalPage]
 
 	withTimeout func(context.Context, time.Duration) (context.Context, context.CancelFunc) // tests have no deadline
 
@@ -69,6 +70,7 @@ func newConsole(target *open.Target, s store.Store, o Options) *Console {
 		monitor: &monitor{store: s, surveyor: surveyor}, inboxes: inboxes, surveyor: surveyor, pages: http.NewServeMux(),
 		searches: &searches{store: s, recent: recent[search]{limit: maxSearches}},
 		batches:  recent[ops.Batch]{limit: maxBatches}, eventBatches: recent[inboxops.Batch]{limit: maxBatches},
+		outcomes: recent[finalPage]{limit: maxOutcomes},
 	}
 	c.pages.HandleFunc("GET /{$}", c.overview)
 	c.pages.HandleFunc("GET /operations", c.list)
@@ -80,6 +82,7 @@ func newConsole(target *open.Target, s store.Store, o Options) *Console {
 	c.pages.HandleFunc("GET /operations/decisions.csv", c.template)
 	c.pages.HandleFunc("POST /operations/many/confirm", c.changing(c.confirmMany))
 	c.pages.HandleFunc("POST /operations/many/resolve", c.changing(c.resolveMany))
+	c.pages.HandleFunc("GET /outcome", c.showOutcome)
 	c.pages.HandleFunc("GET /inbox", c.showInbox)
 	c.pages.HandleFunc("GET /inbox/event", c.showEvent)
 	c.pages.HandleFunc("POST /inbox/confirm", c.changing(c.confirmEvents))

@@ -58,7 +58,16 @@ func (v visit) do(args ...any) any {
 }
 
 // send asks as a browser with the cookie does. headers are names and values that replace its own.
+// It follows the redirect to the outcome of a change.
 func (v visit) send(path string, form url.Values, headers ...string) *httptest.ResponseRecorder {
+	w := v.sendOnce(path, form, headers...)
+	if next := w.Header().Get("Location"); strings.HasPrefix(next, "/outcome") {
+		return v.sendOnce(next, nil)
+	}
+	return w
+}
+
+func (v visit) sendOnce(path string, form url.Values, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("GET", "http://127.0.0.1:6390"+path, strings.NewReader(form.Encode()))
 	if form != nil {
 		r.Method = "POST"

@@ -26,8 +26,12 @@ type inboxOutcome struct {
 	Refused []inboxops.Failure
 }
 
+func (o inboxOutcome) frame() frame {
+	return frame{Title: strings.TrimSuffix(o.Notice.Title, "."), Tab: "inbox", Body: o}
+}
+
 func (c *Console) sayInInbox(w http.ResponseWriter, status int, o inboxOutcome) {
-	c.page(w, status, "inbox-outcome", frame{Title: strings.TrimSuffix(o.Notice.Title, "."), Tab: "inbox", Body: o})
+	c.page(w, status, "inbox-outcome", o.frame())
 }
 
 // confirmEvents shows what will happen. It changes nothing.
@@ -79,7 +83,7 @@ func (c *Console) changeEvents(w http.ResponseWriter, r *http.Request) {
 	if b.Total == 1 && b.Action != inbox.Drop {
 		o.Link = eventLink(b.Shown[0].Route, b.Shown[0].ID)
 	}
-	c.sayInInbox(w, http.StatusOK, o)
+	c.conclude(w, r, http.StatusOK, "inbox-outcome", o.frame())
 }
 
 // pause needs no confirmation, because it is easy to undo.

@@ -122,5 +122,5 @@ func (c *Console) resolveMany(w http.ResponseWriter, r *http.Request) {
 	} else if len(o.Failed) > 0 {
 		o.Notice.Tone, o.Notice.Advice = warn, "The others were not changed. Look at them again before you decide."
 	}
-	c.page(w, http.StatusOK, "outcome", frame{Title: strings.TrimSuffix(o.Notice.Title, "."), Tab: "operations", Body: o})
+	c.conclude(w, r, http.StatusOK, "outcome", frame{Title: strings.TrimSuffix(o.Notice.Title, "."), Tab: "operations", Body: o})
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"html"
+	"net/http"
 	"net/url"
 	"regexp"
 	"strings"
@@ -75,4 +76,30 @@ func TestCancelKeepsWhatWasTyped(t *testing.T) {
 	storetest.Open(t, v.inboxes).Put("a")
 	page := v.send("/inbox/confirm", url.Values{"token": {v.guard.token}, "do": {"drop"}, "state": {"waiting"}}).Body.String()
 	require.Contains(t, page, `href="/inbox?state=waiting">Cancel`)
+}
+
+func TestAReloadShowsTheSameOutcome(t *testing.T) {
+	v := newVisit(t, Options{})
+	one := v.stuckRequest()
+	v.unknown("a", "POST /refund a")
+	storetest.Open(t, v.inboxes).Put("a")
+	plan := func(path string, form url.Values) url.Values {
+		form.Set("token", v.guard.token)
+		return v.confirmation(v.send(path, form).Body.String())
+	}
+	for want, change := range map[string]struct {
+		path string
+		form url.Values
+	}{
+		"Resolved: the operation is done.": {"/operations/resolve", one},
+		"Resolved 1 of 1":                  {"/operations/many/resolve", plan("/operations/many/confirm", url.Values{"route": {"/refund"}, "state": {"unknown"}, "outcome": {"did-not-happen"}})},
+		"Dropped 1 of 1":                   {"/inbox/change", plan("/inbox/confirm", url.Values{"do": {"drop"}, "state": {"waiting"}})},
+	} {
+		w := v.sendOnce(change.path, change.form)
+		require.Equal(t, http.StatusSeeOther, w.Code, change.path)
+		for range 2 {
+			require.Contains(t, v.send(w.Header().Get("Location"), nil).Body.String(), want)
+		}
+	}
+	require.NotContains(t, v.send("/outcome?id=old", nil).Body.String(), "Nothing was changed")
 }
