@@ -62,6 +62,7 @@ func TestConsoleInBrowser(t *testing.T) {
 		"a customer's day":               consoleAnswersACustomer,
 		"inbox":                          consoleInbox,
 		"groups":                         consoleShowsGroups,
+		"the focus":                      consoleKeepsFocus,
 		"read-only demo":                 consoleReadOnly,
 		"change of the leader, cluster":  func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+cluster://", "yes") },
 		"change of the leader, sentinel": func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+sentinel://", "no") },

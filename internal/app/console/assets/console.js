@@ -44,6 +44,27 @@ function holdsSelection(part) {
   return "selectable" in part.dataset && !selection.isCollapsed && part.querySelector("table")?.contains(selection.anchorNode);
 }
 
+// controlsOf returns the links and buttons of a part by names that outlast a refresh. Several links can have one address.
+function controlsOf(part) {
+  const controls = new Map();
+  for (const control of part.querySelectorAll("a, button")) {
+    let name = control.href ?? control.id;
+    while (controls.has(name)) name += " again";
+    controls.set(name, control);
+  }
+  return controls;
+}
+
+// If the focused control is gone, the nearest link before it gets the focus. A button never does: Enter would press it.
+function replaceKeepingFocus(part, next) {
+  const before = [...controlsOf(part)];
+  const at = before.findIndex(([, control]) => control === document.activeElement);
+  part.replaceChildren(...next.childNodes);
+  const after = controlsOf(part);
+  const heirs = before.filter(([, control], i) => i === at || (i < at && control.href)).map(([name]) => after.get(name));
+  heirs.findLast(Boolean)?.focus({ preventScroll: true });
+}
+
 // show takes the live parts of a newer page. It keeps the keyboard's place.
 function show(page) {
   if ("reload" in page.body.dataset) return location.reload();
@@ -52,10 +73,7 @@ function show(page) {
     if (next.innerHTML === part.innerHTML) continue;
     if (part.querySelector("a:active, button:active")) continue; // the click would be lost
     if (holdsSelection(part) && !next.querySelector(".note")) continue; // a warning counts for more
-    const name = (control) => control.href ?? control.id;
-    const focused = part.contains(document.activeElement) && name(document.activeElement);
-    part.replaceChildren(...next.childNodes);
-    [...part.querySelectorAll("a, button")].find((control) => name(control) === focused)?.focus({ preventScroll: true });
+    replaceKeepingFocus(part, next);
   }
   document.title = page.title;
   document.body.dataset.poll = page.body.dataset.poll;
