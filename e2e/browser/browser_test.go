@@ -2,8 +2,11 @@ package browser
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
+	"path"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -129,4 +132,16 @@ func (b browser) follow(selector string) {
 func (b browser) write(name, text string) {
 	b.t.Helper()
 	inBrowser(b, chromedp.SendKeys(chromedp.CSS(fmt.Sprintf("[name=%q]", name)), text))
+}
+
+var picturesDir = flag.String("pictures", "", "the directory that keeps the pictures")
+
+// look saves a picture of the page, if the flag -pictures names a directory.
+func (b browser) look(name string) {
+	b.t.Helper()
+	if *picturesDir != "" {
+		inBrowser(b, chromedp.EmulateViewport(1200, 700))
+		file := filepath.Join(*picturesDir, path.Base(b.t.Name())+"-"+name+".png")
+		harness.Write(b.t, file, inBrowser(b, chromedp.FullScreenshot(100)))
+	}
 }

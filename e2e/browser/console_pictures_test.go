@@ -4,7 +4,6 @@ package browser
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -37,8 +36,6 @@ func (b browser) pictures(dir, name string) {
 		}
 	}
 }
-
-var picturesDir = flag.String("pictures", "", "the directory that keeps the pictures")
 
 // TestConsolePictures is `make pictures`.
 func TestConsolePictures(t *testing.T) {

@@ -63,6 +63,7 @@ func TestConsoleInBrowser(t *testing.T) {
 		"inbox":                          consoleInbox,
 		"groups":                         consoleShowsGroups,
 		"the focus":                      consoleKeepsFocus,
+		"what was typed":                 consoleKeepsWhatWasTyped,
 		"read-only demo":                 consoleReadOnly,
 		"change of the leader, cluster":  func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+cluster://", "yes") },
 		"change of the leader, sentinel": func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+sentinel://", "no") },
