@@ -118,6 +118,7 @@ func (f *findings) writes(samples []sample) {
 		f.add(bad, "The store refuses new operations: "+raised.Reasons()+".", "Check the disks of all nodes, and read the server's log.")
 	case s.Traffic.RefusedForMemory > before.Traffic.RefusedForMemory:
 		f.add(bad, "The store has just refused writes for lack of memory.", raiseMemory)
+	case slices.ContainsFunc(recent, sample.inQuarantine): // its refusals have the same code as those of a full disk
 	case s.Traffic.RefusedAsUnsafe > before.Traffic.RefusedAsUnsafe:
 		f.add(bad, "The store has just refused writes that it could not keep safe.", "Check the disks of all nodes, and read the server's log.")
 	}
@@ -172,8 +173,10 @@ func (f *findings) cluster(s sample, nodes []node) {
 	}
 }
 
+func (s sample) inQuarantine() bool { return s.Disk.Quarantined.Value == 1 }
+
 func (f *findings) restore(s sample) {
-	if s.Disk.Quarantined.Value == 1 {
+	if s.inQuarantine() {
 		f.add(bad, "The store is in quarantine after a restore, so no operation begins.",
 			"Complete the operations since the backup with `hapax ops resolve-many --create`, and then run `hapax ops resume`.")
 	}
