@@ -64,6 +64,10 @@ func TestConsoleInBrowser(t *testing.T) {
 		"groups":                         consoleShowsGroups,
 		"the focus":                      consoleKeepsFocus,
 		"what was typed":                 consoleKeepsWhatWasTyped,
+		"outage of one server":           func(t *testing.T, b browser) { consoleOutlastsAnOutage(t, b, oneServer(t)) },
+		"outage of three nodes":          func(t *testing.T, b browser) { consoleOutlastsAnOutage(t, b, threeNodes(t)) },
+		"outage of PostgreSQL":           func(t *testing.T, b browser) { consoleOutlastsAnOutage(t, b, postgres(t)) },
+		"quarantine":                     consoleShowsAQuarantine,
 		"read-only demo":                 consoleReadOnly,
 		"change of the leader, cluster":  func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+cluster://", "yes") },
 		"change of the leader, sentinel": func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+sentinel://", "no") },
@@ -87,7 +91,8 @@ func consoleResolves(t *testing.T, b browser) {
 	b.sees("This console needs its link.")
 	b.open(c.Link)
 	b.sees("1 operation is stuck", "free; log, snapshot and results take")
-	b.until(`document.querySelector("#health .note.warn strong").textContent == "No backup is known."`)
+	b.sees("This user may not read the inbox.")
+	b.until(`document.querySelector("#health .note.warn:last-child strong").textContent == "No backup is known."`)
 	b.follow("#health a")
 	b.sees("order-1\nacct_17 · POST /payments", "Unknown")
 	b.followOldest()
