@@ -33,7 +33,7 @@ func TestPlan(t *testing.T) {
 	greet := func(s *server) step { return func(f *findings) { f.greeted(s) } }
 	probed := func(h habit) step {
 		return func(f *findings) {
-			f.probed(pathProbe, answer{status: 404}, start)
+			f.probed(pathProbe, answer{status: 404}, false, start)
 			f.habit = h
 		}
 	}
@@ -75,7 +75,8 @@ func TestPlan(t *testing.T) {
 		"muted":                      {server: otherServer, steps: []step{mute}},
 		"muted a while ago":          {server: otherServer, steps: []step{mute}, after: mutedTime, want: withProbes},
 		"muted, and then down":       {server: otherServer, steps: []step{mute, failure}, want: withProbes},
-		"limited, and then down":     {server: otherServer, steps: []step{limit, failure}},
+		"limited, and then down":     {server: otherServer, steps: []step{limit, failure}, want: withProbes},
+		"limited, and back":          {server: otherServer, steps: []step{limit, failure, greet(otherServer)}},
 		"limited a while ago":        {server: otherServer, steps: []step{limit}, after: limitedTime, want: withProbes},
 		"Node, without receipts":     {server: node, steps: []step{probed(keepsOpen), func(f *findings) { f.unwanted = true }}, want: plan{probes: 1}},
 		"Node has not greeted again": {server: otherServer, steps: []step{greet(node), probed(keepsOpen)}, want: plan{probes: 1}},
@@ -176,7 +177,7 @@ func TestAProbeUnmasksAServerThatOnlyLooksAlike(t *testing.T) {
 		"gunicorn with its limit": {gunicorn, answer{status: 200, limited: true}, gunicorn},
 	} {
 		f := findings{server: c.before}
-		f.probed(c.before.probe, c.answer, time.Time{})
+		f.probed(c.before.probe, c.answer, false, time.Time{})
 		require.Same(t, c.want, f.server, name)
 	}
 }
