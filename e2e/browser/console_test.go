@@ -12,11 +12,13 @@ import (
 	"github.com/hapaxkv/hapax/httpidem"
 )
 
+const searchHasEnded = `!document.querySelector("#progress progress")`
+
 // followOldest opens the first operation of the list. It waits for the end of the search, because until then the
 // page replaces the rows, and older ones may come.
 func (b browser) followOldest() {
 	b.t.Helper()
-	b.until("!document.body.dataset.poll")
+	b.until(searchHasEnded)
 	b.follow("#found a")
 }
 
@@ -25,7 +27,7 @@ func (b browser) search(text string) {
 	b.t.Helper()
 	b.write("find", text)
 	b.follow("#search button")
-	b.until("!document.body.dataset.poll")
+	b.until(searchHasEnded)
 }
 
 // decide fills in the form of an operation that has happened, and goes on to the confirmation.
@@ -60,6 +62,12 @@ func TestConsoleInBrowser(t *testing.T) {
 		"a customer's day":               consoleAnswersACustomer,
 		"inbox":                          consoleInbox,
 		"groups":                         consoleShowsGroups,
+		"the focus":                      consoleKeepsFocus,
+		"what was typed":                 consoleKeepsWhatWasTyped,
+		"outage of one server":           func(t *testing.T, b browser) { consoleOutlastsAnOutage(t, b, oneServer(t)) },
+		"outage of three nodes":          func(t *testing.T, b browser) { consoleOutlastsAnOutage(t, b, threeNodes(t)) },
+		"outage of PostgreSQL":           func(t *testing.T, b browser) { consoleOutlastsAnOutage(t, b, postgres(t)) },
+		"quarantine":                     consoleShowsAQuarantine,
 		"read-only demo":                 consoleReadOnly,
 		"change of the leader, cluster":  func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+cluster://", "yes") },
 		"change of the leader, sentinel": func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+sentinel://", "no") },
@@ -83,7 +91,8 @@ func consoleResolves(t *testing.T, b browser) {
 	b.sees("This console needs its link.")
 	b.open(c.Link)
 	b.sees("1 operation is stuck", "free; log, snapshot and results take")
-	b.until(`document.querySelector("#health .note.warn strong").textContent == "No backup is known."`)
+	b.sees("This user may not read the inbox.")
+	b.until(`document.querySelector("#health .note.warn:last-child strong").textContent == "No backup is known."`)
 	b.follow("#health a")
 	b.sees("order-1\nacct_17 · POST /payments", "Unknown")
 	b.followOldest()

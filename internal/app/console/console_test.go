@@ -30,7 +30,8 @@ import (
 // visit is a console with a server of its own.
 type visit struct {
 	*Console
-	t *testing.T
+	t    *testing.T
+	plug *plug // between the console and its server
 }
 
 func newVisit(t *testing.T, o Options, flags ...string) visit {
@@ -39,7 +40,9 @@ func newVisit(t *testing.T, o Options, flags ...string) visit {
 	target, err := open.Parse(addr, "")
 	require.NoError(t, err)
 	// The client and the pages have no deadlines, so that a machine that stalls fails no test.
-	v := visit{newConsole(target, hapaxstore.New(hapax.New(redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, WriteTimeout: -1}))), o), t}
+	rdb, between := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, WriteTimeout: -1}), new(plug)
+	rdb.AddHook(between)
+	v := visit{newConsole(target, hapaxstore.New(hapax.New(rdb)), o), t, between}
 	v.withTimeout = func(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
@@ -55,7 +58,16 @@ func (v visit) do(args ...any) any {
 }
 
 // send asks as a browser with the cookie does. headers are names and values that replace its own.
+// It follows the redirect to the outcome of a change.
 func (v visit) send(path string, form url.Values, headers ...string) *httptest.ResponseRecorder {
+	w := v.sendOnce(path, form, headers...)
+	if next := w.Header().Get("Location"); strings.HasPrefix(next, "/outcome") {
+		return v.sendOnce(next, nil)
+	}
+	return w
+}
+
+func (v visit) sendOnce(path string, form url.Values, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("GET", "http://127.0.0.1:6390"+path, strings.NewReader(form.Encode()))
 	if form != nil {
 		r.Method = "POST"
@@ -199,7 +211,7 @@ func TestACompletedRecordOfIdemShowsNoTime(t *testing.T) {
 	require.NotContains(t, page, " ago<")
 }
 
-func TestOnlyAPersonStartsASearch(t *testing.T) {
+func TestTheListHasTheOldestOpenOperations(t *testing.T) {
 	v := newVisit(t, Options{})
 	pipe := v.redis().Pipeline()
 	pipe.Do(t.Context(), "idem", "oldest", "begin", "f", "o", 600000)
@@ -212,9 +224,7 @@ func TestOnlyAPersonStartsASearch(t *testing.T) {
 	require.Equal(t, maxRows, strings.Count(v.await("/operations", "202 open, the oldest 200 shown"), "/operations/show?key="))
 	v.do("config", "set", "idem-protect", "no")
 	v.do("flushall")
-	require.Contains(t, v.send("/operations?search=1", nil).Body.String(), "202 open")
 	v.await("/operations", "No operation is open.")
-	require.Contains(t, v.send("/operations?search=1", nil).Body.String(), "The search was stopped.")
 	v.do("dedup", "a", "claim", 600000, "label", "acct_17")
 	v.do("dedup", "b", "claim", 600000, "label", "acct_18")
 	require.NotContains(t, v.await("/operations?find=_17", "1 found, as of"), "acct_18")
@@ -238,7 +248,7 @@ func TestOverviewExplainsWhatItCannotAsk(t *testing.T) {
 	} {
 		target, err := open.Parse(url, "")
 		require.NoError(t, err)
-		other := visit{New(target, Options{}), t}
+		other := visit{Console: New(target, Options{}), t: t}
 		other.await("/", text)
 		require.NoError(t, other.Close())
 	}

@@ -38,19 +38,46 @@ async function copy(event) {
   button.textContent = copied ? "Copied" : "Copy the selected text";
 }
 
+// holdsSelection tells whether a person has selected text in the rows of a list, for example to copy a key.
+function holdsSelection(part) {
+  const selection = getSelection();
+  return "selectable" in part.dataset && !selection.isCollapsed && part.querySelector("table")?.contains(selection.anchorNode);
+}
+
+// controlsOf returns the links and buttons of a part by names that outlast a refresh. Several links can have one address.
+function controlsOf(part) {
+  const controls = new Map();
+  for (const control of part.querySelectorAll("a, button")) {
+    let name = control.href ?? control.id;
+    while (controls.has(name)) name += " again";
+    controls.set(name, control);
+  }
+  return controls;
+}
+
+// If the focused control is gone, the nearest link before it gets the focus. A button never does: Enter would press it.
+function replaceKeepingFocus(part, next) {
+  const before = [...controlsOf(part)];
+  const at = before.findIndex(([, control]) => control === document.activeElement);
+  part.replaceChildren(...next.childNodes);
+  const after = controlsOf(part);
+  const heirs = before.filter(([, control], i) => i === at || (i < at && control.href)).map(([name]) => after.get(name));
+  heirs.findLast(Boolean)?.focus({ preventScroll: true });
+}
+
 // show takes the live parts of a newer page. It keeps the keyboard's place.
 function show(page) {
+  if ("reload" in page.body.dataset) return location.reload();
   for (const part of document.querySelectorAll("[data-live]")) {
     const next = page.getElementById(part.id);
     if (next.innerHTML === part.innerHTML) continue;
     if (part.querySelector("a:active, button:active")) continue; // the click would be lost
-    const name = (control) => control.href ?? control.id;
-    const focused = part.contains(document.activeElement) && name(document.activeElement);
-    part.replaceChildren(...next.childNodes);
-    [...part.querySelectorAll("a, button")].find((control) => name(control) === focused)?.focus({ preventScroll: true });
+    if (holdsSelection(part) && !next.querySelector(".note")) continue; // a warning counts for more
+    replaceKeepingFocus(part, next);
   }
   document.title = page.title;
   document.body.dataset.poll = page.body.dataset.poll;
+  document.body.dataset.pollMs = page.body.dataset.pollMs;
 }
 
 // A page that nobody sees asks for nothing, so the console leaves the store alone.
