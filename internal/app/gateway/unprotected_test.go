@@ -26,6 +26,7 @@ func TestAPutOrDeleteWithAKeyRunsOnce(t *testing.T) {
 
 	// These pass, so they need no caller.
 	require.EqualValues(t, 2, runsOfTwo("PUT /", "1234"))
+	require.EqualValues(t, 2, runsOfTwo("PUT /", "1234", "Idempotency-Key: public"))
 	require.EqualValues(t, 2, runsOfTwo("DELETE /", "", "Idempotency-Key: "))
 	require.EqualValues(t, 2, runsOfTwo("GET /", "", "Idempotency-Key: get"))
 	require.EqualValues(t, 2, runsOfTwo("PUT /", "12345", "Idempotency-Key: upload"))
