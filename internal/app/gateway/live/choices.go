@@ -16,7 +16,7 @@ const (
 // of a choice itself, so nothing in a model's text or tool call can pass for a finish_reason.
 type choices struct {
 	states  map[int]meaning // of each choice that has begun, by its index
-	doubted bool            // an event was cut off or is not understood, so it may have begun another choice
+	doubted bool            // an event was cut off, is not understood or follows an end, so only [DONE] counts
 
 	// These are about the choice that is arriving.
 	position int    // in its array. It counts if the choice has no index
@@ -52,14 +52,14 @@ func meaningOfReason(value []byte) meaning {
 	return finished
 }
 
-// endChoice never takes back the end of a choice, because a last event with the usage may list it again without a reason.
+// endChoice doubts a choice that goes on after its end, because some servers give a finish_reason in each event.
 func (c *choices) endChoice() {
 	c.endField()
 	index, err := c.position, error(nil)
 	if len(c.index) > 0 {
 		index, err = strconv.Atoi(string(c.index))
 	}
-	if err != nil || index < 0 || index >= maxChoices {
+	if err != nil || index < 0 || index >= maxChoices || c.states[index] == finished {
 		c.doubted = true
 	} else {
 		c.states[index] = max(c.states[index], c.reason)

@@ -28,7 +28,8 @@ const (
 func TestAStreamIsWholeWhenEachOfItsChoicesHasFinished(t *testing.T) {
 	for stream, want := range map[string]error{
 		chunks(firstGoesOn, firstStops):                                       nil,
-		chunks(firstGoesOn, firstStops, firstGoesOn, ""):                      nil,
+		chunks(firstGoesOn, firstStops, ""):                                   nil,
+		chunks(firstStops, firstGoesOn) + "data: [DONE]\n\n":                  nil,
 		chunks(firstGoesOn, secondGoesOn, secondStops, firstStops):            nil,
 		chunks(firstGoesOn+","+secondGoesOn, firstStops+","+secondStops):      nil,
 		chunks(`{}`, `{"text": "`+longText+`", "finish_reason":"eos_token"}`): nil,
@@ -36,6 +37,8 @@ func TestAStreamIsWholeWhenEachOfItsChoicesHasFinished(t *testing.T) {
 		chunks(firstGoesOn): ErrNoEnd,
 		chunks(""):          ErrNoEnd,
 		chunks(firstGoesOn, secondGoesOn, firstStops):                  ErrNoEnd,
+		chunks(firstStops, firstGoesOn):                                ErrNoEnd,
+		chunks(firstStops, firstStops):                                 ErrNoEnd,
 		chunks(firstStops, secondGoesOn):                               ErrNoEnd,
 		chunks(`{},{}`, `{"finish_reason": "stop"}`):                   ErrNoEnd,
 		chunks(`{"finish_reason": ""}`, `{"finish_reason": "null"}`):   ErrNoEnd,
