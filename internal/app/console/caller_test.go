@@ -169,4 +169,6 @@ func TestAClaimFindsTheCallerOfAScopeWithOnlyThatClaim(t *testing.T) {
 	} {
 		require.Contains(t, v.search(url.Values{"caller": {c[0]}, "find": {c[1]}}), c[2], c)
 	}
+	v.do("set", "hapax-gateways:routes", `{"version":1,"entries":[{"routes":[{"naming":{"scope":"jwt:sub"}},{"naming":{"scope":"jwt:org_id"}}]}]}`)
+	require.Contains(t, v.search(url.Values{"caller": {"sub=17"}}), "also try the value", "17 may be an organisation")
 }

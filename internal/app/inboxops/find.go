@@ -49,7 +49,7 @@ func findKey(ctx context.Context, s store.Store, q Query, report func(ops.Progre
 	if claim, _, _ := strings.Cut(q.Caller, "="); q.OrClaim && ops.IsClaim(q.Caller) {
 		// A label has the value of a single claim without its name. Without the scope, org_id=17 would find the user 17.
 		// After an error nothing more is matched, and an empty result advises to search for the value.
-		q.OrValue, _ = registry.HasScope(ctx, s.Values(), "jwt:"+claim)
+		q.OrValue, _ = registry.IsOnlyScope(ctx, s.Values(), "jwt:"+claim)
 	}
 	if q.Caller != "" {
 		found.Found, err = ops.FindCaller(ctx, s.Operations(), q.Query, report)

@@ -3,9 +3,9 @@ package registry
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
@@ -24,13 +24,22 @@ func StoppedAt(ctx context.Context, values store.Values) (last time.Time, err er
 	return last, nil
 }
 
-// HasScope reports whether the store remembers a route with this scope. The routes of stopped gateways count too.
-func HasScope(ctx context.Context, values store.Values, scope string) (bool, error) {
+// IsOnlyScope reports whether the store remembers a route with this scope, and no other whose callers are a single id.
+// The routes of stopped gateways count too.
+func IsOnlyScope(ctx context.Context, values store.Values, scope string) (found bool, _ error) {
 	d, err := load(ctx, values)
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(d.Entries, func(e entry) bool {
-		return slices.ContainsFunc(e.Routes, func(p routing.Place) bool { return p.Naming["scope"] == scope })
-	}), nil
+	for _, e := range d.Entries {
+		for _, p := range e.Routes {
+			switch other := p.Naming["scope"]; {
+			case other == scope:
+				found = true
+			case !slices.Contains([]string{"", "shared", "authorization"}, other) && !strings.Contains(other, ","):
+				return false, nil
+			}
+		}
+	}
+	return found, nil
 }
