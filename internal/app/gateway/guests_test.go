@@ -111,9 +111,12 @@ func TestAMissingTokenIsNoCaller(t *testing.T) {
 	t.Parallel()
 	s := newService(t, nil)
 	g := start(t, s, oneRoute("scope: authorization"))
-	for _, value := range []string{"Bearer null", "bearer  undefined", "Bearer", "Bearer ", "Token None", "null"} {
+	for _, value := range []string{"Bearer null", "bearer  undefined", "Bearer", "Bearer ", "Token None", "null", "Token", "JWT", "Bearer [object Object]"} {
 		require.NoError(t, g.pay("k", "Authorization: "+value).check(401, "#invalid-credentials"), value)
 	}
 	g.logged("all guests would be one caller")
 	g.pay("k", "Authorization: Bearer nullable").is(t, 201, "run 1")
+
+	g = start(t, s, oneRoute("scope: authorization, verbatim-scope: true"))
+	g.pay("k", "Authorization: Bearer None").is(t, 201, "run 2")
 }
