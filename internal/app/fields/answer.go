@@ -17,18 +17,40 @@ import (
 func (cs Conditions) MetByAnswer(body []byte, ofGraphQL bool) bool {
 	q := ofClient(&http.Request{}, body, Lenient)
 	text := q.json()
-	if text == nil || ofGraphQL && !hasOneResult(text) {
-		return false
-	}
-	return slices.ContainsFunc(cs, func(c Condition) bool {
-		met, _ := q.hasAt(text, strings.Split(c.Name, "."), c.accepts) // with an error, it is false
-		return met
+	return text != nil && slices.ContainsFunc(cs, func(c Condition) bool {
+		steps := strings.Split(c.Name, ".")
+		met, _ := q.hasAt(text, steps, c.accepts) // with an error, it is false
+		return met && (!ofGraphQL || hasOneResult(text) && !hasNestedRival(text, steps))
 	})
 }
 
+// typeName is a field that clients add by themselves, and that has no resolver.
+const typeName = "__typename"
+
 func hasOneResult(text json.RawMessage) bool {
 	var answer struct{ Data map[string]json.RawMessage }
-	return json.Unmarshal(text, &answer) == nil && len(answer.Data) == 1 && !jsonfield.HasErrors(text)
+	err := json.Unmarshal(text, &answer)
+	delete(answer.Data, typeName)
+	return err == nil && len(answer.Data) == 1 && !jsonfield.HasErrors(text)
+}
+
+// hasNestedRival looks between data and the object that the last step reads, because a schema can group its mutations,
+// as in shop{gift card}. A null does not count there, since it usually stands for the result that a decline lacks.
+func hasNestedRival(text json.RawMessage, steps []string) bool {
+	const firstNested = 2
+	for i, step := range steps[:len(steps)-1] {
+		var members map[string]json.RawMessage
+		if json.Unmarshal(text, &members) != nil {
+			return false // an array is the result of one resolver
+		}
+		for name, value := range members {
+			if i >= firstNested && name != step && name != typeName && string(value) != "null" {
+				return true
+			}
+		}
+		text = members[step]
+	}
+	return false
 }
 
 // persistedFields are in a request of GraphQL that names its document only by a hash or an id.

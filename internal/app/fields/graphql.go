@@ -92,11 +92,11 @@ func hasWord(document, name string) bool {
 // condition. It reads from body only as much as that part needs.
 func (cs Conditions) ExcludeUpload(r *http.Request, body io.Reader) bool {
 	needsOtherPart := func(c Condition) bool { return c.Place == InForm && !strings.HasPrefix(c.Name, operationsField+".") }
-	kind, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // after an error, there is no boundary
-	if kind != multipartType || isCompressed(r.Header) || slices.ContainsFunc(cs, needsOtherPart) {
+	contentType := r.Header.Get("Content-Type")
+	if kind, _, _ := mime.ParseMediaType(contentType); kind != multipartType || isCompressed(r.Header) || slices.ContainsFunc(cs, needsOtherPart) {
 		return false
 	}
-	part, err := multipart.NewReader(body, parameters["boundary"]).NextRawPart()
+	part, err := multipart.NewReader(body, LenientBoundary(contentType)).NextRawPart()
 	if err != nil || part.FormName() != operationsField {
 		return false
 	}

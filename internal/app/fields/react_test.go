@@ -25,6 +25,10 @@ func TestAServerActionHasItsKeyAfterAPrefix(t *testing.T) {
 		require.ErrorIs(t, keyOf("form:key", "7f", name+"=k").(error), ErrMissing, name)
 	}
 	require.ErrorIs(t, keyOf("form:key", "", "1_key=k").(error), ErrMissing)
+	// An action's state can hold the form of the last submission, which React then sends too.
+	require.Equal(t, "new", keyOf("form:key", "7f", "1_key=old", "2_key=new", `0=[{"payload":"$K1"},"$K2"]`))
+	require.Equal(t, "new", keyOf("form:key", "7f", "_10_key=new", "_1_key=old", `0=[{"payload":"$K1"},"$Ka"]`))
+	require.ErrorIs(t, keyOf("form:key", "7f", "1_key=k", "2_key=l", `0=["$K1","$K2",7]`).(error), errAmbiguous)
 	for _, other := range []string{"1_key", "2_key", "1_KEY"} {
 		require.ErrorIs(t, keyOf("form:key", "7f", "1_key=k", other+"=l").(error), errAmbiguous, other)
 	}

@@ -50,6 +50,15 @@ func TestOnlyARequestThatMeetsAConditionIsProtected(t *testing.T) {
 	require.EqualValues(t, 4, s.payments.Load())
 }
 
+// After PersistedQueryNotSupported, urql sends empty extensions, and with the next click none.
+func TestTheDigestOfAMutationIgnoresItsExtensions(t *testing.T) {
+	t.Parallel()
+	g := start(t, newExistingShop(t).service, oneRoute(onlyPayments))
+	for _, more := range []string{`,"extensions":{"persistedQuery":{"version":1}}`, `,"extensions":{}`, ""} {
+		g.do("POST /", `{"query":"mutation{pay}"`+more+"}", asJSON, meAnn).is(t, 200, "payment 1")
+	}
+}
+
 func TestARequestWithoutADocumentIsAskedForIt(t *testing.T) {
 	t.Parallel()
 	s := newService(t, nil)
@@ -99,9 +108,10 @@ func TestAnUploadThatMeetsNoConditionStreams(t *testing.T) {
 	for range 2 {
 		g.do("POST /", long, asParts).is(t, 200, fmt.Sprintf("of %d bytes", len(long)))
 		g.postChunked(long, asParts).is(t, 200, fmt.Sprintf("of %d bytes", len(long)))
+		g.do("POST /", strings.ReplaceAll(long, "--b", "--=_b"), "Content-Type: multipart/form-data; boundary==_b").is(t, 200, "bytes")
 		g.postChunked(small, asParts).is(t, 200, fmt.Sprintf("of %d bytes", len(small)))
 		paying := partsOf("operations="+payMutation, file[:50<<10])
-		g.postChunked(paying, asParts, "Idempotency-Key: k").is(t, 200, fmt.Sprintf("payment 4 of %d bytes", len(paying)))
+		g.postChunked(paying, asParts, "Idempotency-Key: k").is(t, 200, fmt.Sprintf("payment 5 of %d bytes", len(paying)))
 		g.do("POST /", partsOf("operations="+payMutation, file), asParts).is(t, 413, "")
 		g.postChunked(partsOf(file, "operations="+readQuery), asParts).is(t, 413, "")
 

@@ -27,7 +27,7 @@ func TestOnlyAnExactDeclineReleasesTheKey(t *testing.T) {
 		plain, harmless = `{"query":"red shoes"}`, "Accept: */*"
 	)
 	s := newService(t, answersAsTold)
-	g := start(t, s, oneRoute(shared+", max-response: 100, nothing-done-if: ['body:data.pay.code=DECLINED', 'body:paid=false']"))
+	g := start(t, s, oneRoute(shared+", max-response: 100, nothing-done-if: ['body:data.pay.code=DECLINED', 'body:paid=false', 'body:data.shop.card.code=NO']"))
 	for i, c := range []struct {
 		request, answer, header string
 		runs                    int64
@@ -36,11 +36,15 @@ func TestOnlyAnExactDeclineReleasesTheKey(t *testing.T) {
 		{payMutation, declined, "Status: 201", 2},
 		{plain, `{"paid":false,"errors":["declined"]}`, harmless, 2},
 		{plain, besidePayment, harmless, 2},
+		{payMutation, `{"data":{"__typename":"Mutation","pay":{"code":"DECLINED","why":"funds"}}}`, harmless, 2},
+		{payMutation, `{"data":{"shop":{"order":null,"card":{"code":"NO"}}}}`, harmless, 2},
 
 		{payMutation, declined, "Say: done", 1},
 		{payMutation, declined, "Say: unknown", 1},
 		{payMutation, declined, "Status: 500", 1},
 		{payMutation, besidePayment, harmless, 1},
+		{payMutation, `{"data":{"shop":{"gift":{"ok":true},"card":{"code":"NO"}}}}`, harmless, 1},
+		{payMutation, `{"data":{"pay":{"code":"DECLINED"},"again":null}}`, harmless, 1},
 		{payMutation, besideErrors, harmless, 1},
 		{`{"extensions":{"persistedQuery":{}}}`, besidePayment, harmless, 1},
 		{`{"id":"7f","variables":{}}`, besidePayment, harmless, 1},
