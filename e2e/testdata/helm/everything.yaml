@@ -15,6 +15,7 @@ gateway:
   enabled: true
   autoscaled: true
   config:
+    service: shop
     stop-timeout: 1m30s
     max-buffer-memory: 100000000
     routes:
