@@ -215,8 +215,12 @@ func (l *clusterLoad) check() {
 		t.Errorf("no order explains what the clients saw:\n%s", commands)
 	}
 	t.Logf("%d replies", l.seen.Replies())
-	leader := harness.Dial(t, l.c.Leader().Server)
-	for _, command := range []string{"ACL SETUSER default skip-idem-protect", "FLUSHALL", "ACL SETUSER default idem-protect"} {
-		leader.Want("+OK", command)
+	setRule := func(rule string) {
+		for _, n := range l.c.Nodes { // any of them may lead
+			harness.WaitFor(t, func() bool { return n.Ask("ACL", "SETUSER", "default", rule) == "+OK" }, "a node does not take "+rule)
+		}
 	}
+	setRule("skip-idem-protect")
+	l.c.Want("+OK", "FLUSHALL")
+	setRule("idem-protect")
 }

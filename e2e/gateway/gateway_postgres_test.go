@@ -164,7 +164,7 @@ func TestGatewaySharesTheTableOfHTTPIdem(t *testing.T) {
 	}
 	inGo := httptest.NewServer(once(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "from Go") })))
 	defer inGo.Close()
-	harness.Post(inGo.URL, "first")
+	harness.Post(inGo.URL, "first", "X-Account")
 
 	url := pg.URL() + "&table=payments"
 	gateway := harness.StartGateway(t, "--upstream", service.URL(), "--scope", "header:X-Account", "--store", url)

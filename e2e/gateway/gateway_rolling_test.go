@@ -187,7 +187,7 @@ func (f *fleet) restartInTurn() {
 func (f *fleet) reload() {
 	routes, _ := os.ReadFile(f.file)
 	path := fmt.Sprint("/new", len(routes))
-	harness.WriteText(f.t, f.file, fmt.Sprintf("%s- {upstream: %q, path: %s, webhook: github, secret-env: SECRET, inbox: true}\n", routes, f.service.URL, path))
+	harness.WriteText(f.t, f.file, fmt.Sprintf("%s- {upstream: %q, service: shop, path: %s, webhook: github, secret-env: SECRET, inbox: true}\n", routes, f.service.URL, path))
 	for _, m := range f.members {
 		m.Signal(syscall.SIGHUP)
 		m.AwaitLog("Reloaded")

@@ -163,8 +163,8 @@ func groups(s *scene) {
 	}
 
 	p := s.openSmall(1)
-	p.options.ID = "of another store" // as behind a pooler, no new connection has checked it
 	a := s.attempts(p, "elsewhere")[0]
+	p.options.ID = "of another store" // as behind a pooler, no new connection has checked it
 	require.ErrorContains(s, s.inGroup(p, a.claim)[0](), store.ErrOtherStore.Error())
 	require.Zero(s, s.commits(a))
 }
