@@ -62,7 +62,7 @@ type shardOf struct {
 	bus string
 }
 
-// startShards runs two groups of one node. The source has all slots. The target starts with it, because Hapax founds
+// startShards runs two groups of one node. The source has all slots. Both start together, because Hapax founds
 // a cluster only when all groups in cluster-join have answered.
 func startShards(c contender) (source, target *shardOf, err error) {
 	var ports [4]string

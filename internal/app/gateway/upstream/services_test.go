@@ -193,7 +193,7 @@ type limit struct {
 
 func (l limit) before(b behaviour) func() behaviour { return l.counting(seenByApplication, b) }
 
-// beforeAll is for a server that passes on each valid request.
+// beforeAll counts each request in the limit, even a probe. Only a greeting is free.
 func (l limit) beforeAll(b behaviour) func() behaviour {
 	return l.counting(func(r *http.Request) bool { return !isGreeting(r) }, b)
 }
