@@ -28,6 +28,7 @@ const (
 	groupLarge       = "Large store"
 	groupReplaced    = "Replaced files"
 	groupLoops       = "Event loops"
+	groupWide        = "Large inputs"
 )
 
 // group is rows with the same settings. It has loads, which all servers get in turns, or measurements
@@ -160,6 +161,7 @@ func allGroups(o options) []group {
 		{name: groupGateway, alone: gatewayRows(o), ours: true,
 			note: "hapax gateway with its own store or on PostgreSQL, 50 clients, responses of 1 KB. quiet: a bare httputil.ReverseProxy just before. " +
 				"kept: the rate over that. cpu: of the gateway and its store. beyond_syncs: p50 without the time of two syncs. allocations: of the gateway's process"},
+		wideGroup(o),
 		{name: groupInbox, alone: inboxRows(o), asked: true, ours: true,
 			note: fmt.Sprintf("hapax gateway with its own store or on PostgreSQL, 50 senders, events of %d bytes. quiet: the same route without inbox just before. "+
 				"kept: the rate over that. cpu: of the gateway and its store", eventBytes)},

@@ -1,0 +1,3 @@
+package main
+
+func wideGatewayRows(o options) []contest { return nil }

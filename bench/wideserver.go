@@ -1,0 +1,3 @@
+package main
+
+func wideServerRows(o options) []contest { return nil }
