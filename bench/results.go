@@ -116,27 +116,8 @@ func (p *process) settle(o options) (figures, error) { return p.settleFor(3, o) 
 
 // settleFor is settle, and needs that many polls in a row without a rewrite.
 func (p *process) settleFor(polls int, o options) (figures, error) {
-	section, field := "persistence", "aof_rewrite_in_progress"
-	if p.name == kvrocks {
-		section, field = "rocksdb", "num_running_compactions"
-	}
-	for quiet := 0; quiet < polls; time.Sleep(o.poll()) {
-		running, err := p.infoNumber(section, field)
-		if err != nil {
-			return nil, err
-		}
-		moving := "" // an old build of BEFORE lacks the field
-		if p.isHapax() {
-			if moving, err = p.info("hapax", "results_moving"); err != nil {
-				return nil, err
-			}
-		}
-		if moving == "" && p.name == hapax {
-			return nil, errors.New("INFO lacks results_moving")
-		}
-		if quiet++; running != 0 || moving == "1" {
-			quiet = 0
-		}
+	if err := p.awaitQuiet(polls, o); err != nil {
+		return nil, err
 	}
 	rss, err := p.rest(o.poll())
 	if err != nil {
@@ -144,6 +125,33 @@ func (p *process) settleFor(polls int, o options) (figures, error) {
 	}
 	size, err := p.disk()
 	return figures{metricRSS: rss, metricDisk: size}, err
+}
+
+// awaitQuiet returns after that many polls in a row at which no rewrite of the log runs and no results move.
+func (p *process) awaitQuiet(polls int, o options) error {
+	section, field := "persistence", "aof_rewrite_in_progress"
+	if p.name == kvrocks {
+		section, field = "rocksdb", "num_running_compactions"
+	}
+	for quiet := 0; quiet < polls; time.Sleep(o.poll()) {
+		running, err := p.infoNumber(section, field)
+		if err != nil {
+			return err
+		}
+		moving := "" // an old build of BEFORE lacks the field
+		if p.isHapax() {
+			if moving, err = p.info("hapax", "results_moving"); err != nil {
+				return err
+			}
+		}
+		if moving == "" && p.name == hapax {
+			return errors.New("INFO lacks results_moving")
+		}
+		if quiet++; running != 0 || moving == "1" {
+			quiet = 0
+		}
+	}
+	return nil
 }
 
 // written is how much the server and its ended children have written to files.
