@@ -85,71 +85,6 @@ func wantPeakBelow(s *harness.Server, what string, limitBytes int64) {
 	}
 }
 
-// filler stores operations with results of 1 KB.
-type filler struct {
-	keyBytes int
-	stored   []int // the numbers of the completed operations
-	next     int
-}
-
-func (f *filler) key(n int) string { return fmt.Sprintf("%0*d", f.keyBytes, n) }
-
-func (f *filler) result(n int) string { return strings.Repeat(fmt.Sprintf("%015d,", n), 64) }
-
-// some sends a pipeline of operations, and tells whether the server has refused one.
-func (f *filler) some(c *harness.Wire) (refused bool) {
-	const pipelined = 250
-	var requests []byte
-	for n := f.next; n < f.next+pipelined; n++ {
-		requests = append(requests, harness.Encode("IDEM", f.key(n), "BEGIN", "digest", "owner", "86400000")...)
-		requests = append(requests, harness.Encode("IDEM", f.key(n), "COMPLETE", "digest", "owner", f.result(n))...)
-	}
-	c.Send(requests)
-	for range pipelined {
-		begun, completed := c.Reply(), c.Reply()
-		switch {
-		case strings.HasPrefix(string(begun.Text), "OOM "):
-			refused = true
-		case completed.Int == 1:
-			f.stored = append(f.stored, f.next)
-		default:
-			c.T.Fatalf("operation %d: %v, then %v", f.next, begun, completed)
-		}
-		f.next++
-	}
-	return refused
-}
-
-// fill goes on until the server refuses operations although nearly all results have moved to disk.
-func (f *filler) fill(c *harness.Wire) {
-	harness.WaitForWork(c.T, func() int64 { return int64(len(f.stored)) }, func() bool {
-		onDisk := c.InfoInt("results_on_disk")
-		for !f.some(c) {
-			if int64(len(f.stored)*f.keyBytes) > c.InfoInt("cgroup_memory_limit") {
-				c.T.Fatal("the server refuses nothing")
-			}
-		}
-		return (int64(len(f.stored))-onDisk)<<10 < c.InfoInt("maxmemory")/16
-	}, "the results stay in memory")
-}
-
-// countInInfo returns what INFO keyspace says when a server has all operations.
-func (f *filler) countInInfo() string { return fmt.Sprintf(",expires=%d,", len(f.stored)) }
-
-// check counts the operations, and retries some of them.
-func (f *filler) check(c *harness.Wire) {
-	c.T.Helper()
-	harness.WantText(c.T, "INFO", c.Info("db0"), f.countInInfo())
-	for i := len(f.stored) - 1; i >= 0; i -= 499 {
-		n := f.stored[i]
-		c.Send(harness.Encode("IDEM", f.key(n), "BEGIN", "digest", "other", "86400000"))
-		reply := c.Reply()
-		if len(reply.Items) != 2 || string(reply.Items[1].Text) != f.result(n) {
-			c.T.Fatalf("the retry of operation %d gets %v", n, reply)
-		}
-	}
-}
-
 // saveAll returns a new snapshot with all results.
 func saveAll(c *harness.Wire, dir string) string {
 	pattern := filepath.Join(dir, "snapshot/*.hsnap") // it is valid, so Glob cannot fail
@@ -215,7 +150,8 @@ func fullNodesStayBelow(t *testing.T, h host) {
 	for i := range places {
 		places[i].Run = h.inCgroup(t, 2, limitBytes)
 	}
-	cluster, f := harness.NewClusterAt(t, places), filler{keyBytes: 1000}
+	cluster := harness.NewClusterAt(t, places)
+	f := filler{keyBytes: 1000, reconnect: func() *harness.Wire { return dialLeader(cluster) }}
 	wantAllBelow := func(what string) {
 		for _, n := range cluster.Nodes {
 			var keys int64
@@ -228,19 +164,25 @@ func fullNodesStayBelow(t *testing.T, h host) {
 			wantPeakBelow(n.Server, what, limitBytes)
 		}
 	}
-	leader := cluster.Leader()
-	leader.Next().Kill()
-	f.fill(harness.Dial(t, leader.Server))
-	leader.Next().Launch()
+	absent := cluster.Leader().Next()
+	absent.Kill()
+	f.fill(dialLeader(cluster))
+	absent.Launch()
 	wantAllBelow("a full node")
 	cluster.Kill()
 	cluster.Launch()
 	wantAllBelow("the start of a node")
-	harness.WaitFor(t, func() bool { // Cluster.Leader would need memory for a key
-		leader = leader.Next()
-		return strings.Contains(leader.Text("INFO", "hapax"), "cluster_leads:1")
+	f.check(dialLeader(cluster))
+}
+
+// dialLeader does not use Cluster.Leader, which would need memory for a key.
+func dialLeader(c *harness.Cluster) *harness.Wire {
+	n := c.Nodes[0]
+	harness.WaitFor(c.T, func() bool {
+		n = n.Next()
+		return strings.Contains(n.Text("INFO", "hapax"), "cluster_leads:1")
 	}, "no node leads")
-	f.check(harness.Dial(t, leader.Server))
+	return harness.Dial(c.T, n.Server)
 }
 
 func TestOwnStoreOfAGatewayFitsIntoItsMemoryLimit(t *testing.T) { onHosts(t, ownStoreFits) }
