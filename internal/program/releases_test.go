@@ -37,7 +37,7 @@ func serveFrozen(t *testing.T, f releases.Frozen, port string, args ...string) (
 }
 
 // briefGraceMilli replaces the default grace period, with which each store of each release would take ten seconds.
-// TestServerOfARelease and TestClusterOfARelease keep the default.
+// TestServerOfARelease keeps the default.
 const briefGraceMilli = "200"
 
 // awaitEndOfGrace returns when the leases that had ended before the start count as ended again.
@@ -152,7 +152,8 @@ func TestBackupDirectoryOfARelease(t *testing.T) {
 	}
 }
 
-// Three nodes of a release were killed. Their directories make a cluster again.
+// Three nodes of a release were killed. Their directories make a cluster again. All releases, and all runs of this
+// test on a machine, take turns on the same ports, so each turn must be short.
 func TestClusterOfARelease(t *testing.T) {
 	t.Parallel()
 	releases.Each(t, "cluster", func(t *testing.T, f releases.Frozen) {
@@ -164,7 +165,7 @@ func TestClusterOfARelease(t *testing.T) {
 		for _, port := range releases.Nodes {
 			dir := filepath.Join(f.Dir, port)
 			succeeds(t, "check", dir)
-			r, rdb := serveFrozen(t, f, port, "--dir", dir, "--cluster-nodes", releases.ClusterNodes)
+			r, rdb := serveFrozen(t, f, port, "--dir", dir, "--cluster-nodes", releases.ClusterNodes, "--dedup-grace-period", briefGraceMilli)
 			r.await("Listening on")
 			nodes, clients = append(nodes, r), append(clients, rdb)
 		}

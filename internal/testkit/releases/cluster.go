@@ -2,9 +2,11 @@ package releases
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -18,19 +20,25 @@ var Nodes = []string{"19701", "19702", "19703"}
 // ClusterNodes is the value of the directive cluster-nodes.
 const ClusterNodes = "127.0.0.1:19701,127.0.0.1:19702,127.0.0.1:19703"
 
-// ReserveNodes waits until the ports of the nodes are free. Until the result is closed, it keeps
-// other callers away, also those in other processes.
+// ReserveNodes waits until the ports of the nodes are free. Until the result is closed, it keeps other callers away,
+// also those in other processes. It waits for its turn without a limit, because any number of callers may come first.
 func ReserveNodes() (reservation net.Listener, err error) {
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if reservation, err = net.Listen("tcp", "127.0.0.1:19700"); err != nil {
-			continue
+	const pause = 50 * time.Millisecond
+	for ; ; time.Sleep(pause) {
+		if reservation, err = net.Listen("tcp", "127.0.0.1:19700"); !errors.Is(err, syscall.EADDRINUSE) {
+			break
 		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	// No caller has these ports now. But a child process keeps those of its parent open until it runs its program.
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(pause) {
 		if err = free(19701, 19702, 19703, 29701, 29702, 29703); err == nil {
 			return reservation, nil
 		}
-		reservation.Close()
 	}
-	return nil, err
+	return nil, errors.Join(err, reservation.Close())
 }
 
 func free(ports ...int) error {
