@@ -47,6 +47,11 @@ func (e *Engine) ReadResult(ref results.Ref, key []byte) ([]byte, error) {
 	return e.results.Read(ref, key)
 }
 
+// ReadResultInto is ReadResult for a large record. The value is a part of buf, if that has ref.RoomBytes.
+func (e *Engine) ReadResultInto(buf []byte, ref results.Ref, key []byte) ([]byte, error) {
+	return e.results.ReadInto(buf, ref, key)
+}
+
 // ReadCachedResult is ReadResult if that is quick and needs no disk. Otherwise it returns false. It may use the memory of buf.
 func (e *Engine) ReadCachedResult(buf []byte, ref results.Ref, key []byte) ([]byte, bool) {
 	return e.results.ReadCached(buf, ref, key)

@@ -39,7 +39,7 @@ type fetch struct {
 	done       atomic.Bool
 
 	cached   []byte // the memory for a record from the page cache
-	reusable bool   // nothing refers to the fetch or its memory after the request was dispatched
+	reusable bool   // after the request was dispatched, only replies with a loan refer to its memory
 }
 
 type wantedRecord struct {
@@ -57,8 +57,8 @@ func (ex *Executor) awaitRecords(s *Session, r *request) bool {
 		return false
 	}
 	instance, owner := ex.instance, s.owner
+	f.reusable = !s.runsScript(r) // a suspended script goes on later
 	if s.fetch = f; instance.readCached(f) {
-		f.reusable = !s.runsScript(r) // a suspended script goes on later
 		return false
 	}
 	if ex.path == ByCaller { // nobody else could read for it
@@ -120,7 +120,12 @@ var fetches = sync.Pool{New: func() any { return &fetch{outcomes: shard.Fetched{
 // endFetch is called when a request was dispatched for the last time.
 func (s *Session) endFetch() {
 	f := s.fetch
-	if s.fetch = nil; f != nil && f.reusable {
+	if s.fetch = nil; f != nil && f.reusable && f.done.Load() {
+		for _, o := range f.outcomes {
+			if o.Memory != nil {
+				o.Memory.Return(0)
+			}
+		}
 		clear(f.wanted)
 		clear(f.outcomes)
 		*f = fetch{wanted: f.wanted[:0], outcomes: f.outcomes, cached: f.cached}
@@ -147,11 +152,23 @@ func (c *Instance) read(f *fetch) {
 	defer func() { <-c.readers }()
 	for _, w := range f.wanted {
 		if _, done := f.outcomes[w.ref]; !done {
-			value, err := c.Engine.ReadResult(w.ref, w.key)
-			f.outcomes[w.ref] = shard.Outcome{Value: value, Err: err}
+			f.outcomes[w.ref] = c.readRecord(w)
 		}
 	}
 	f.done.Store(true)
+}
+
+// readRecord unpacks a record that is large enough to be lent into a buffer that its reply can send. A new buffer and a copy
+// for the reply took half the time of a replay of 1 MB.
+func (c *Instance) readRecord(w wantedRecord) (o shard.Outcome) {
+	if w.ref.ValueBytes < command.LentBytes {
+		o.Value, o.Err = c.Engine.ReadResult(w.ref, w.key)
+		return o
+	}
+	memory := c.requests.Share(w.ref.RoomBytes(), &c.trim)
+	o.Value, o.Err = c.Engine.ReadResultInto(memory.Bytes, w.ref, w.key)
+	o.Memory = memory
+	return o
 }
 
 // fetched returns what was read for the present request of s, or nil.

@@ -1,6 +1,9 @@
 package shard
 
-import "github.com/hapaxkv/hapax/internal/shard/arena"
+import (
+	"github.com/hapaxkv/hapax/internal/shard/arena"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
+)
 
 // A value in a big block can be lent for longer than its Tx. A large reply is written to
 // the socket directly from the value, without a copy. While the value is lent:
@@ -13,10 +16,18 @@ import "github.com/hapaxkv/hapax/internal/shard/arena"
 // The number of loans is in the block's header, which the shard's lock protects. So
 // lending and returning take a lock each. This is cheap compared with copying thousands
 // of bytes.
+//
+// A record on disk is lent in the same way, from the memory into which it was fetched.
 
 // Lender takes back a value that it lent, by the token that Lend returned. Return may be
 // called from any goroutine that holds no Tx's lock, also after Store.Close.
 type Lender interface{ Return(token uint64) }
+
+// Loanable is the memory of a record that was fetched from the disk. Each Pin keeps it unchanged until one Return.
+type Loanable interface {
+	Lender
+	Pin()
+}
 
 // Lend keeps the bytes of k's value unchanged until they are returned to the lender,
 // whatever happens to the key. It returns a nil lender if the value is small or lent too
@@ -27,11 +38,27 @@ func (tx *Tx) Lend(k *Key) (lender Lender, token uint64) {
 		return nil, 0
 	}
 	ks := tx.ks
+	if len(tx.Fetched) > 0 && holdsRecord(tx.at.e) {
+		x := ks.parse(tx.at.e)
+		if ref, onDisk := x.ref(); onDisk {
+			return tx.Fetched.lend(ref), 0
+		}
+	}
 	_, value := ks.bigHandles(tx.at.e)
 	if value == 0 || !ks.big.Pin(value) {
 		return nil, 0
 	}
 	return ks, uint64(value)
+}
+
+// lend returns nil for a record that the transaction has read by itself.
+func (f Fetched) lend(ref results.Ref) Lender {
+	memory := f[ref].Memory
+	if memory == nil {
+		return nil
+	}
+	memory.Pin()
+	return memory
 }
 
 // Return implements Lender.

@@ -330,8 +330,9 @@ type Fetched map[results.Ref]Outcome
 
 // Outcome is what Source.Read has returned.
 type Outcome struct {
-	Value []byte
-	Err   error
+	Value  []byte
+	Err    error
+	Memory Loanable // holds Value. If it is nil, Value cannot be lent
 }
 
 func (f Fetched) read(source Source, ref results.Ref, key []byte) ([]byte, error) {

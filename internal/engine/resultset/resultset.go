@@ -97,8 +97,16 @@ func (s *Set) advice(e *results.Error) string {
 
 // Read implements shard.Source.
 func (s *Set) Read(ref results.Ref, key []byte) ([]byte, error) {
+	return s.counted(s.Dir.Read(ref, key))
+}
+
+// ReadInto is results.Dir.ReadInto, and counts and reports as Read does.
+func (s *Set) ReadInto(buf []byte, ref results.Ref, key []byte) ([]byte, error) {
+	return s.counted(s.Dir.ReadInto(buf, ref, key))
+}
+
+func (s *Set) counted(value []byte, err error) ([]byte, error) {
 	s.reads.Add(1)
-	value, err := s.Dir.Read(ref, key)
 	if err != nil && s.Report(err) {
 		s.readErrors.Add(1)
 	}

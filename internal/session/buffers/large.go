@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// Large keeps the buffers of large requests for the next ones. Memory that is
+// Large keeps the buffers of large requests, and of large records from the disk, for the next ones. Memory that is
 // in use already needs no new pages from the system, no zeroing by the allocator and no
 // work of the garbage collector. A request may get an idle buffer before its bytes have
 // arrived, because that allocates nothing (I12).

@@ -23,6 +23,8 @@ const (
 	blockItems = 256
 	// maxBlockBytes is more than Codec.blockBytes and the largest record together.
 	maxBlockBytes = 4<<20 + 64<<10
+	// besideValueBytes is more than a block has besides its last value: the earlier records, a key, and three lengths.
+	besideValueBytes = 10 << 10
 	// firstReadBytes covers most compressed blocks, so that one system call reads them.
 	firstReadBytes = 4 << 10
 	// slackBytes follow the buffers of the decoder, which is faster if it may copy beyond their end.

@@ -321,6 +321,25 @@ func (d *Dir) Read(ref Ref, key []byte) ([]byte, error) {
 	return bytes.Clone(value), err
 }
 
+// RoomBytes returns the capacity with which the buffer of ReadInto holds any block that ends with this record.
+func (r Ref) RoomBytes() int { return int(r.ValueBytes) + besideValueBytes + slackBytes }
+
+// ReadInto is Read without the copy. It unpacks the record's block in buf, or in new memory if buf is too small. So the
+// value keeps the whole block in memory.
+func (d *Dir) ReadInto(buf []byte, ref Ref, key []byte) ([]byte, error) {
+	b := blocks.Get().(*block)
+	own := b.records
+	defer func() {
+		b.records = own // the next user of b must not write to buf
+		blocks.Put(b)
+	}()
+	b.records = buf
+	if err := d.readBlock(b, ref.File, ref.Offset, nil, false); err != nil {
+		return nil, err
+	}
+	return d.valueIn(b.records, ref, key)
+}
+
 func (d *Dir) valueIn(records []byte, ref Ref, key []byte) ([]byte, error) {
 	value, err := valueIn(records, ref, key)
 	if err != nil {

@@ -100,6 +100,30 @@ func rightOrError(t testing.TB, d *Dir, records []Record, refs []Ref) (failed in
 	return failed
 }
 
+// The large record is the last of a block that is nearly full, and has the longest key.
+func TestReadIntoLeavesTheBufferToItsCaller(t *testing.T) {
+	for _, codec := range []Codec{Small, Quick} {
+		records := []Record{
+			completed("first", noise(codec.blockBytes()-50)),
+			completed(strings.Repeat("k", maxKeyBytes), bytes.Repeat([]byte("mine "), 20_000)),
+			completed("other", bytes.Repeat([]byte("yours "), 10_000)),
+		}
+		file, refs := writtenWith(t, codec, records)
+		require.Equal(t, refs[0].Offset, refs[1].Offset)
+		d, buf := dirWith(t, file), make([]byte, 0, refs[1].RoomBytes())
+		value, err := d.ReadInto(buf, refs[1], records[1].Key)
+		require.NoError(t, err)
+		require.Zero(t, rightOrError(t, d, records, refs))
+		require.True(t, bytes.Equal(records[1].Value, value), "a later read has changed the value")
+		clear(buf[:cap(buf)])
+		require.Zero(t, value[0], "the value is not in the buffer")
+
+		value, err = d.ReadInto(make([]byte, 0, 10), refs[1], records[1].Key)
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(records[1].Value, value), "with a buffer that is too small")
+	}
+}
+
 func TestRecordsComeBack(t *testing.T) {
 	recordsComeBack(t, Small)
 	recordsComeBack(t, Quick)
