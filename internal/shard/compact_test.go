@@ -428,6 +428,40 @@ func TestPagesAreKeptOnlyForAWhile(t *testing.T) {
 	require.Less(t, mappedAfterRelease(), full/2)
 }
 
+// The values that stay are too large for compaction to move, and lie between the free blocks.
+func TestPagesOfLargeValuesAreKeptOnlyForAWhile(t *testing.T) {
+	const values, valueBytes = 24, 512 << 10
+	s, l := newTestStore(t, 1, 1)
+	l.keep = false
+	tx, value := s.NewTx(), strings.Repeat("v", valueBytes)
+	mappedAfterRelease := func() int64 {
+		for s.CanReleasePages() && s.ReleasePages(false) {
+		}
+		require.NoError(t, s.Check())
+		return s.Memory().MappedBytes
+	}
+	fillAndShrink := func() {
+		for i := range values {
+			set(t, tx, start, fmt.Sprint(i), value, 0)
+		}
+		for i := range values {
+			if i%12 != 11 {
+				set(t, tx, start, fmt.Sprint(i), "small", 0)
+			}
+		}
+	}
+	s.KeepPages(true)
+	fillAndShrink()
+	require.GreaterOrEqual(t, mappedAfterRelease(), int64(values*valueBytes))
+	s.KeepPages(false)
+	require.Less(t, mappedAfterRelease(), int64(values*valueBytes/2))
+
+	s.KeepPages(true)
+	s.LimitSlack(1 << 20)
+	fillAndShrink()
+	require.Less(t, mappedAfterRelease(), int64(values*valueBytes/2), "near the memory limit")
+}
+
 // If a database is flushed while its pages are being given back, its chunks go to the
 // pool only afterwards. Otherwise another database could already be using them.
 func TestFlushWhilePagesGoBack(t *testing.T) {

@@ -34,7 +34,7 @@ func (s *Store) ReleasePages(all bool) (more bool) {
 			continue
 		}
 		for _, m := range ks.memories() {
-			if m.sweep() || m.arena.ReleasePages(m, &c.batch, all) {
+			if m.sweep() || m.arena.ReleasePages(m, &c.batch, all) || m.big.ReleasePages(m) {
 				s.pool.Releasable.Store(true) // there may be more
 				return true
 			}
@@ -43,7 +43,7 @@ func (s *Store) ReleasePages(all bool) (more bool) {
 	return false
 }
 
-// KeepPages says whether free slabs keep their pages, because they will soon be used again.
+// KeepPages says whether free slabs and free big blocks keep their pages, because they will soon be used again.
 func (s *Store) KeepPages(keep bool) {
 	if s.pool.Refills.Swap(keep) && !keep {
 		s.pool.Releasable.Store(true)

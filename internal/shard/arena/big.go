@@ -39,7 +39,10 @@ const (
 	bigSlackShare = 8       // or an eighth of the memory in use if that is more
 
 	fitLooks        = 4        // blocks to try in a list where some are too small
-	bigRecycleBytes = 16 << 20 // most memory that is kept for values like the one just freed
+	bigRecycleBytes = 16 << 20 // most memory that is kept for values like the one just freed, or during Pool.Refills
+
+	// A new block that lacks pages for at least this many bytes gets them with one system call.
+	bigPopulateBytes = 32 << 10
 
 	// Only free runs of at least this size give their pages back at once. For more than
 	// 33 pages the system makes the processors forget all addresses together, which is
@@ -72,6 +75,7 @@ type Big struct {
 	held   int64 // this arena's part of c.MappedBytes: live, dirty and solos
 
 	leftDirty int64 // dirty bytes that the last compaction could not free
+	kept      bool  // it may have more free pages than usual, because of Pool.Refills
 
 	orphans     int   // lent blocks that were released
 	orphanBytes int64 // their size
@@ -194,6 +198,10 @@ func (a *Big) take(h Handle, size int64) {
 		*a.word(h+Handle(size), 0) &^= bigPrevFree
 	}
 	a.count(h, 1, size, restDirty-dirty)
+	if size-(dirty-restDirty) >= bigPopulateBytes {
+		lead := int64(uintptr(a.at(h)) & (pageBytes - 1))
+		populateMemory(unsafe.Add(a.at(h), -lead), lead+size)
+	}
 }
 
 // count adds to the numbers of blocks, live bytes and dirty bytes of h's chunk and of the
@@ -243,20 +251,26 @@ func (a *Big) Release(h Handle) {
 	}
 	a.count(h, 0, 0, pages.size()-dirty) // merged spans also cover the bytes between them
 	dirty = pages.size()
-	if a.mayGoBack(number, dirty, freed) {
-		a.count(h, 0, 0, -dirty)
-		pages, dirty = span{}, 0
-		releaseMemory(unsafe.Add(a.at(h), 5*8), size-6*8)
-	}
 	a.insert(h, size, pages)
+	refills := a.pool.Refills.Load()
+	if a.kept = a.kept || refills; a.mayGoBack(number, dirty, freed) {
+		a.giveBack(h)
+	}
 	if c := &a.chunks[number]; c.leaving {
 		c.keepUnlisted(h, size)
 	}
 	if a.isWholeChunk(h, size) {
-		if a.empty++; a.empty > 1 || a.chunks[number].leaving {
-			a.dropEmpty(h, dirty)
+		if a.empty++; a.empty > 1 && !refills || a.chunks[number].leaving {
+			a.dropEmpty(h, a.pages(h).size())
 		}
 	}
+}
+
+// giveBack gives back the pages of the free block h, except for those of its header and its end.
+func (a *Big) giveBack(h Handle) {
+	a.count(h, 0, 0, -a.pages(h).size())
+	*a.word(h, 3), *a.word(h, 4) = 0, 0
+	releaseMemory(unsafe.Add(a.at(h), 5*8), a.Size(h)-6*8)
 }
 
 // mayGoBack tells whether a free block with dirty bytes in this chunk gives its pages
@@ -266,12 +280,16 @@ func (a *Big) Release(h Handle) {
 // elsewhere: each call makes the system look through the whole block. In other chunks,
 // enough pages stay for the next two values like the one just freed. Where values are
 // overwritten, these are needed at once, and getting pages again costs as much as copying
-// the value.
+// the value. More pages stay during Pool.Refills, which saves a seventh of the processor time
+// of a new result of 1 MB.
 func (a *Big) mayGoBack(number Handle, dirty, freed int64) bool {
 	if a.chunks[number].leaving {
 		return dirty >= 8*SlabBytes
 	}
 	slackBytes := max(bigSlackBytes, a.live/bigSlackShare, min(2*freed, bigRecycleBytes))
+	if a.pool.Refills.Load() {
+		slackBytes = max(slackBytes, bigRecycleBytes)
+	}
 	return dirty >= bigReleaseBytes && a.dirty > min(slackBytes, cmp.Or(a.pool.MostSlackBytes.Load(), slackBytes))
 }
 

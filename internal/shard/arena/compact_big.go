@@ -16,7 +16,7 @@ const (
 // the dirty bytes lie between small values.
 func (a *Big) Choose(purge bool) bool {
 	a.leftDirty = min(a.leftDirty, a.dirty)
-	worth := a.dirty-a.leftDirty > a.live/bigSlackShare+bigWorthBytes
+	worth := a.dirty-a.leftDirty > a.live/bigSlackShare+bigWorthBytes && !a.pool.Refills.Load()
 	if purge {
 		worth = a.dirty > a.live/bigRestShare+bigWorthBytes || a.empty > 0
 	}

@@ -22,7 +22,7 @@ const (
 type Pool struct {
 	Eager      atomic.Bool // recovery is running, so arenas get the pages of many slabs at once
 	Releasable atomic.Bool // an arena has more free slabs with pages than it may keep
-	Refills    atomic.Bool // free slabs will soon be used again, so arenas may keep all their pages
+	Refills    atomic.Bool // free memory will soon be used again, so arenas may keep more of its pages
 
 	// MostSlackBytes lowers how much free memory of each Big arena keeps its pages. 0 changes nothing.
 	MostSlackBytes atomic.Int64

@@ -50,3 +50,30 @@ func (a *Small) ReleasePages(mu sync.Locker, b *Batch, all bool) bool {
 	}
 	return true
 }
+
+// ReleasePages gives back some of the memory that the arena has kept during Pool.Refills, and tells whether there was any.
+// mu is the lock that protects the arena. As in Release, it is held during the system call.
+func (a *Big) ReleasePages(mu sync.Locker) bool {
+	mu.Lock()
+	defer mu.Unlock()
+	if !a.kept || a.gone || a.pool.Refills.Load() {
+		return false
+	}
+	if a.empty > 1 {
+		a.dropEmpties()
+		return true
+	}
+	first, _ := bigClass(bigReleaseBytes)
+	for level := bigLevels - 1; level >= first; level-- {
+		for _, h := range &a.heads[level] {
+			for ; h != 0; h = Handle(*a.word(h, 1)) {
+				if a.mayGoBack(h>>handleShift, a.pages(h).size(), 0) {
+					a.giveBack(h)
+					return true
+				}
+			}
+		}
+	}
+	a.kept = false
+	return false
+}
