@@ -14,10 +14,11 @@ import (
 // only Hapax pays for checkpoints.
 
 const (
-	rowNewResult64KB = "server, a new result of 64 KB"
-	rowNewResult1MB  = "server, a new result of 1 MB"
-	rowReplay1MB     = "server, the replay of 1 MB from a file"
-	rowScript100KB   = "server, a script's SET and GET of 100 KB"
+	rowNewResult64KB  = "server, a new result of 64 KB"
+	rowNewResult1MB   = "server, a new result of 1 MB"
+	rowReplay1MB      = "server, the replay of 1 MB from a file"
+	rowQuietReplay1MB = "server, the replay of 1 MB that a quiet server has compressed"
+	rowScript100KB    = "server, a script's SET and GET of 100 KB"
 )
 
 const (
@@ -35,7 +36,8 @@ func wideServerRows(o options) []contest {
 	return []contest{
 		besideRedis(rowNewResult64KB, synced, newResults(orders(64<<10))),
 		besideRedis(rowNewResult1MB, synced, newResults(orders(1<<20))),
-		besideRedis(rowReplay1MB, synced, oldResults(orders(1<<20))),
+		besideRedis(rowReplay1MB, synced, oldResults(orders(1<<20), inOneBurst)),
+		besideRedis(rowQuietReplay1MB, synced, oldResults(orders(1<<20), quietResults)),
 		besideRedis(rowScript100KB, withoutLog, scriptedValues(orders(100<<10))),
 	}
 }
@@ -125,10 +127,15 @@ func (p *process) widePairs(results []string) payments {
 	return all
 }
 
+func (p *process) runWide(requests int, source func(client int) load.Source) error {
+	_, err := load.Run(load.Plan{Addr: p.addr(), Groups: []load.Group{{Clients: wideClients, Requests: requests, New: source}}})
+	return err
+}
+
 // sendWide sends n requests, and waits for the work that they leave behind. It returns the CPU time of both.
 func (p *process) sendWide(o options, n int, source func(client int) load.Source) (cpuMicro float64, err error) {
 	cpuMicro, _, err = p.cpuDuring(func() error {
-		if _, err := load.Run(load.Plan{Addr: p.addr(), Groups: []load.Group{{Clients: wideClients, Requests: n, New: source}}}); err != nil {
+		if err := p.runWide(n, source); err != nil {
 			return err
 		}
 		return p.awaitQuiet(3, o)
@@ -136,11 +143,11 @@ func (p *process) sendWide(o options, n int, source func(client int) load.Source
 	return cpuMicro, err
 }
 
-// completeWide runs the operations with the numbers below n.
-func (p *process) completeWide(o options, all payments, n int) (cpuMicro float64, err error) {
-	return p.sendWide(o, 2*n, func(client int) load.Source {
-		return load.Pairs(all.pairs, all.begun, all.ended, load.Fresh(0, client, wideClients), 1)
-	})
+// fresh gives each client new operations, whose numbers begin at first.
+func (all payments) fresh(first int) func(client int) load.Source {
+	return func(client int) load.Source {
+		return load.Pairs(all.pairs, all.begun, all.ended, load.Fresh(uint64(first), client, wideClients), 1)
+	}
 }
 
 // newResults includes the moving of the results to disk, but not their later compression by a quiet server.
@@ -148,35 +155,45 @@ func newResults(values wideValues) wideLoad {
 	return func(p *process, o options) (float64, error) {
 		results := values()
 		n := o.wideOperations(len(results[0]))
-		cpuMicro, err := p.completeWide(o, p.widePairs(results), n)
+		cpuMicro, err := p.sendWide(o, 2*n, p.widePairs(results).fresh(0))
 		return cpuMicro / float64(n), err
 	}
 }
 
+// How many results of 1 MB come between two checkpoints. A burst makes Hapax hurry, and use its quick compression. The
+// quiet number is above results-on-disk-after, but too small for a hurry.
+const inOneBurst, quietResults = 120, 40
+
 // oldResults replays results that Hapax has in files, and these in the page cache. Redis has them in memory.
-func oldResults(values wideValues) wideLoad {
+func oldResults(values wideValues, atOnce int) wideLoad {
 	return func(p *process, o options) (float64, error) {
 		results := values()
 		all, replays := p.widePairs(results), o.wideOperations(len(results[0]))
-		stored := max(replays/3/wideClients, 1) * wideClients
-		if _, err := p.completeWide(o, all, stored); err != nil {
-			return 0, err
+		for first := 0; first < inOneBurst; first += atOnce {
+			if err := p.storeInFiles(all, first, atOnce); err != nil {
+				return 0, err
+			}
 		}
 		want := load.Want{Bytes: len(completedRecord(len(results[0])))}
 		if p.isHapax() {
 			want = load.IdemReplies(len(results[0])).Completed
-			if err := p.checkpoint(); err != nil { // which moves the results that still wait
-				return 0, err
-			}
 		}
 		if err := p.cacheFiles(); err != nil {
 			return 0, err
 		}
 		cpuMicro, err := p.sendWide(o, replays, func(client int) load.Source {
-			return all.pairs[0].Begin.Each(load.Uniform(stored, uint64(client)), want)
+			return all.pairs[0].Begin.Each(load.Uniform(inOneBurst, uint64(client)), want)
 		})
 		return cpuMicro / float64(replays), err
 	}
+}
+
+// storeInFiles completes n operations. A checkpoint of Hapax then moves the results that still wait.
+func (p *process) storeInFiles(all payments, first, n int) error {
+	if err := p.runWide(2*n, all.fresh(first)); err != nil || !p.isHapax() {
+		return err
+	}
+	return p.checkpoint()
 }
 
 // scriptedValues sends a value to a script, which stores it, reads it and returns it.
