@@ -280,8 +280,8 @@ func (a *Big) giveBack(h Handle) {
 // elsewhere: each call makes the system look through the whole block. In other chunks,
 // enough pages stay for the next two values like the one just freed. Where values are
 // overwritten, these are needed at once, and getting pages again costs as much as copying
-// the value. More pages stay during Pool.Refills, which saves a seventh of the processor time
-// of a new result of 1 MB.
+// the value. More pages stay during Pool.Refills. Giving them back and getting them again took
+// a ninth of the processor time of a new result of 1 MB.
 func (a *Big) mayGoBack(number Handle, dirty, freed int64) bool {
 	if a.chunks[number].leaving {
 		return dirty >= 8*SlabBytes
