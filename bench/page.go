@@ -83,9 +83,9 @@ var pageTables = []pageTable{
 	}},
 	{"replaced", []column{pauseColumn, {metricCheckpointPause, "maximum before the backup, ms"}, p99RatioColumn, {metricElections, "elections"}}, []pageRow{
 		{groupReplaced, rowOneNode, "one node"},
-		{groupReplaced, rowOneNode + freeingSlowly, "one node, `free-files-slowly`"},
+		{groupReplaced, rowOneNode + freeingAtOnce, "one node, `free-files-slowly no`"},
 		{groupReplaced, rowThreeNodes, "three nodes"},
-		{groupReplaced, rowThreeNodes + freeingSlowly, "three nodes, `free-files-slowly`"},
+		{groupReplaced, rowThreeNodes + freeingAtOnce, "three nodes, `free-files-slowly no`"},
 	}},
 	{"replays", []column{rateColumn, cpuColumn, p99Column, {metricRead, "read from the disk, bytes"}}, []pageRow{
 		{groupReplays, "recent", "recent results"},

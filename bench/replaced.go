@@ -21,7 +21,7 @@ import (
 const (
 	rowOneNode    = "one node"
 	rowThreeNodes = "three nodes"
-	freeingSlowly = ", free-files-slowly" // ends the name of a row
+	freeingAtOnce = ", free-files-slowly no" // ends the name of a row
 )
 
 const (
@@ -35,7 +35,7 @@ const (
 
 func replacedRows(o options) []contest {
 	of := func(name string, start func(contender, ...string) (*process, error)) contest {
-		variants := []variant{{name, nil}, {name + freeingSlowly, []string{"--free-files-slowly", "yes"}}}
+		variants := []variant{{name, nil}, {name + freeingAtOnce, []string{"--free-files-slowly", "no"}}}
 		return variantContest(variants, 1, func(c contender) (figures, error) {
 			// The build of BEFORE may lack the setting.
 			if c.name == valkey || c.name == reference && name == rowThreeNodes || c.name == before && len(c.args) > 0 {

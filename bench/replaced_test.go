@@ -19,7 +19,7 @@ func TestReplacedRows(t *testing.T) {
 			if err := r.runAll(); err != nil {
 				t.Fatal(err)
 			}
-			for _, name := range []string{name, name + freeingSlowly} {
+			for _, name := range []string{name, name + freeingAtOnce} {
 				g := r.report.find(pageRow{group: groupReplaced, name: name})
 				if !g.has(metric) || !g.has(metricPause) || g.Rows[0].Server != hapax {
 					t.Errorf("%s: %+v", name, g.Rows)

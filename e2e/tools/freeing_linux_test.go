@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"unsafe"
@@ -16,7 +17,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 )
 
-// freeingStore is a server with free-files-slowly, whose log has reached segments of 8 MB.
+// freeingStore is a server that frees files slowly, as it does by default. Its log has reached segments of 8 MB.
 type freeingStore struct {
 	*harness.Server
 	disk *harness.LoopDisk
@@ -29,7 +30,7 @@ func startFreeing(t *testing.T, kind string) *freeingStore {
 	s := &freeingStore{disk: harness.NewLoopDiskOf(t, kind, 2<<30)}
 	s.dir = filepath.Join(s.disk.Mount, "data")
 	succeeds(t, os.Mkdir(s.dir, 0o700))
-	s.Server = harness.Start(t, s.dir, "--free-files-slowly", "yes", "--wal-segment-size", "8mb", "--auto-aof-rewrite-percentage", "0")
+	s.Server = harness.Start(t, s.dir, "--wal-segment-size", "8mb", "--auto-aof-rewrite-percentage", "0")
 	s.c = harness.Dial(t, s.Server)
 	s.writeSegment()
 	return s
@@ -117,6 +118,60 @@ func TestFreeingEndsBeforeAPurge(t *testing.T) {
 	}
 	harness.WantText(t, "PURGE", s.c.Do("PURGE"), "OK")
 	harness.WantEqual(t, 0, len(s.queued()))
+}
+
+// The log takes more bytes than the disk has, so the server must get the space of each removed file back in time.
+func TestFreeingHoldsNothingOnASmallDisk(t *testing.T) {
+	const diskBytes, writes = 128 * mib, 1500
+	dir := filepath.Join(harness.NewLoopDiskOf(t, "ext4", diskBytes).Mount, "data")
+	succeeds(t, os.Mkdir(dir, 0o700))
+	s := harness.Start(t, dir, "--wal-segment-size", "8mb", "--auto-aof-rewrite-percentage", "0")
+	c := harness.Dial(t, s)
+	for n := range writes {
+		harness.WantText(t, "SET", c.Do("SET", "k", paddedValue(n)), "OK")
+		if n%100 == 99 {
+			harness.WantText(t, "SAVE", c.Do("SAVE"), "OK")
+			harness.WantEqual(t, 0, len(harness.RemovedFiles(s.Cmd.Process.Pid, dir)))
+		}
+	}
+}
+
+// backlog leaves files in the queue, and keeps them there until release is called.
+func (s *freeingStore) backlog() (release func()) {
+	s.writeSegment()
+	release = sync.OnceFunc(holdSegments(s.T, s.dir))
+	s.T.Cleanup(release)
+	s.replaceFiles()
+	if len(s.queued()) == 0 {
+		s.T.Fatal("nothing is queued")
+	}
+	return release
+}
+
+func TestFreeingGivesUpItsBacklogWhenTheDiskFills(t *testing.T) {
+	s := startFreeing(t, "ext4")
+	s.backlog()
+	freeBytes, err := vfs.OS().FreeBytes(s.dir)
+	succeeds(t, err)
+	succeeds(t, harness.RunSystem("fallocate", "-l", strconv.FormatInt(freeBytes-300*mib, 10), filepath.Join(s.disk.Mount, "filler")))
+	harness.WaitFor(t, func() bool { return len(s.queued()) == 0 }, "the queue stays on a disk that is nearly full")
+	s.replaceFiles()
+}
+
+func TestFreeingLeavesNoBacklogAfterAStop(t *testing.T) {
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		s := startFreeing(t, "ext4")
+		release := s.backlog()
+		s.Stop(signal)
+		before, err := vfs.OS().FreeBytes(s.dir)
+		succeeds(t, err)
+		release()
+		harness.WaitFor(t, func() bool {
+			freeBytes, err := vfs.OS().FreeBytes(s.dir)
+			return err == nil && freeBytes >= before+8*mib
+		}, "the space of the queue does not come back")
+		s.wantAllKeysIn(harness.Start(t, s.dir))
+	}
 }
 
 func TestFreeingKeepsSnapshotsOutOfThePageCache(t *testing.T) {

@@ -238,6 +238,17 @@ func TestFreerHoldsSpaceOnlyWhileItIsPlentiful(t *testing.T) {
 	})
 }
 
+func TestFreerLeavesHalfOfTheFreeSpace(t *testing.T) {
+	withFreer(t, func(t *testing.T, s *freerScene) {
+		s.disk.freeBytes.Store(10 << 30)
+		s.removeSparse("a", 6<<30)
+		s.removeSparse("b", 4<<30)
+		s.holdsAfter(0, fileSizes{"a": 6 << 30, "b": 4 << 30})
+		s.removeSparse("c", 64*mib)
+		s.holdsAfter(0, fileSizes{"a": 6 << 30, "b": 4 << 30})
+	})
+}
+
 func TestFreerCountsItsQueueAsFreeUnlessAReaderHoldsIt(t *testing.T) {
 	withFreer(t, func(t *testing.T, s *freerScene) {
 		succeeds(t, s.Remove(s.open(s.create("a")).Name()))
@@ -250,6 +261,7 @@ func TestFreerCountsItsQueueAsFreeUnlessAReaderHoldsIt(t *testing.T) {
 
 func TestFreerClosesTheSmallestFilesOfAFullQueueAndAllAtItsEnd(t *testing.T) {
 	withFreer(t, func(t *testing.T, s *freerScene) {
+		s.disk.freeBytes.Store(1 << 40)
 		for name, sizeBytes := range (fileSizes{"a": 5 * mib, "b": 6 * mib, "c": 7 * mib, "d": 200 << 30}) {
 			s.removeSparse(name, sizeBytes)
 		}

@@ -47,8 +47,8 @@ func (c Config) directives() []string {
 	if c.MaxClients != 0 {
 		args = append(args, "--maxclients", strconv.Itoa(c.MaxClients))
 	}
-	if c.FreeFilesSlowly {
-		args = append(args, "--free-files-slowly", "yes")
+	if !c.FreeFilesSlowly {
+		args = append(args, "--free-files-slowly", "no")
 	}
 	if c.LogFormat != "" {
 		args = append(args, "--log-format", c.LogFormat)

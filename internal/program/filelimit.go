@@ -25,13 +25,19 @@ func ownFiles(cfg *config.Config) int64 {
 	return fixedFiles + max(eventLoops(cfg)-1, 0)*transport.LoopFiles
 }
 
-// freeingFiles returns how many removed files may stay open for free-files-slowly. One checkpoint of a large store
+// mostFreeingFiles returns how many removed files free-files-slowly wants to keep open. One checkpoint of a large store
 // replaces hundreds of segments.
-func freeingFiles(cfg *config.Config, limit int64) int64 {
+func mostFreeingFiles(cfg *config.Config, limit int64) int64 {
 	if !cfg.Bool("free-files-slowly") {
 		return 0
 	}
 	return min(limit/8, 1024)
+}
+
+// freeingFiles returns how many of these files the limit allows beside maxclients.
+func freeingFiles(cfg *config.Config, limit int64) int64 {
+	spare := limit - ownFiles(cfg) - dataFiles(limit) - cfg.Int("maxclients")*filesPerClient(cfg)
+	return min(mostFreeingFiles(cfg, limit), max(spare, 0))
 }
 
 // readableFiles returns how many result files may be open for reading. A checkpoint and the first loop need the rest.
@@ -64,10 +70,19 @@ func limitClients(cfg *config.Config, log *logger) (*config.Config, error) {
 
 // grantClients requests the open files that maxclients needs, and returns for how many clients the limit is enough.
 func grantClients(cfg *config.Config) (clients, needed, limit int64) {
-	each := filesPerClient(cfg)
-	needed = cfg.Int("maxclients")*each + ownFiles(cfg) + mostDataFiles + freeingFiles(cfg, math.MaxInt64)
+	needed = cfg.Int("maxclients")*filesPerClient(cfg) + ownFiles(cfg) + mostDataFiles + mostFreeingFiles(cfg, math.MaxInt64)
 	limit = raiseFileLimit(uint64(needed))
-	return (limit - ownFiles(cfg) - dataFiles(limit) - freeingFiles(cfg, limit)) / each, needed, limit
+	return clientsWithin(cfg, limit), needed, limit
+}
+
+// clientsWithin returns for how many clients a limit of open files is enough. A default must turn no client away, so
+// free-files-slowly gets its files first only if the configuration names it.
+func clientsWithin(cfg *config.Config, limit int64) int64 {
+	files := limit - ownFiles(cfg) - dataFiles(limit)
+	if cfg.IsSet("free-files-slowly") {
+		files -= mostFreeingFiles(cfg, limit)
+	}
+	return files / filesPerClient(cfg)
 }
 
 // filesPerClient returns how many open files a client can need. A node that passes one on to the leader has two

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -333,6 +334,23 @@ func TestLowFileLimit(t *testing.T) {
 	same, err := limitClients(config.Default().With("maxclients", "10"), log)
 	require.NoError(t, err)
 	require.EqualValues(t, 10, same.Int("maxclients"))
+}
+
+func TestFreeingFilesSlowlyTakesTheFilesOfNoClientByDefault(t *testing.T) {
+	unset := config.Default()
+	off := unset.With("free-files-slowly", "no")
+	on, err := config.Load(config.Input{Args: []string{"--free-files-slowly", "yes"}, Dir: "/"})
+	require.NoError(t, err)
+	require.Equal(t, clientsWithin(off, 4096), clientsWithin(unset, 4096))
+	require.Equal(t, clientsWithin(off, 4096)-512, clientsWithin(on, 4096))
+	freeing := func(cfg *config.Config, limit int64) int64 {
+		return freeingFiles(cfg.With("maxclients", strconv.FormatInt(min(clientsWithin(cfg, limit), 10_000), 10)), limit)
+	}
+	require.EqualValues(t, 0, freeing(unset, 4096))
+	require.EqualValues(t, 512, freeing(on, 4096))
+	require.EqualValues(t, 12, freeing(unset, 10_300))
+	require.EqualValues(t, 1024, freeing(unset, 65_536))
+	require.EqualValues(t, 0, freeing(off, 65_536))
 }
 
 func TestEachFurtherLoopTakesTheFilesOfFourClients(t *testing.T) {

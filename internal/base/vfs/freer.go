@@ -117,7 +117,7 @@ func (f *Freer) Close() {
 // enqueue makes space in a full queue by closing the smallest files, which stall the disk least.
 func (f *Freer) enqueue(r *removedFile) {
 	f.queue = append(f.queue, r)
-	for len(f.queue) > 1 && f.overfull() {
+	for len(f.queue) > 1 && f.overfull(r.dir) {
 		f.drop(slices.MinFunc(f.queue, func(a, b *removedFile) int { return cmp.Compare(a.sizeBytes, b.sizeBytes) }))
 	}
 	if f.working {
@@ -131,12 +131,15 @@ func (f *Freer) enqueue(r *removedFile) {
 	})
 }
 
-func (f *Freer) overfull() bool {
+// overfull is also true if the queue is larger than the free space. A load can remove files faster than the steps free them.
+// The queue would then grow until the disk is nearly full, and all of it would be closed in one long stall.
+func (f *Freer) overfull(dir string) bool {
 	queuedBytes := int64(0)
 	for _, r := range f.queue {
 		queuedBytes += r.sizeBytes
 	}
-	return len(f.queue) > f.mostFiles || queuedBytes > mostQueuedBytes
+	freeBytes, err := f.FS.FreeBytes(dir)
+	return len(f.queue) > f.mostFiles || queuedBytes > mostQueuedBytes || err != nil || queuedBytes > freeBytes
 }
 
 // step frees a piece of the oldest file that may be cut. It returns false when the queue is empty.
