@@ -164,7 +164,7 @@ func pageMetric(group, name string) string {
 	switch {
 	case group == groupSizes:
 		return metricBytes
-	case group == groupLarge:
+	case group == groupLarge || group == groupWide:
 		return metricValue
 	}
 	return ""
@@ -289,7 +289,7 @@ var inManual = []string{"gateway", "streams", "inbox"}
 func (r *Report) blocks() map[string]map[string]string {
 	pages := map[string]map[string]string{
 		pageFile:   {},
-		tablesFile: {"run": r.describe(), "replication-ratios": r.setUpRatioTable(), "large": r.largeTable()},
+		tablesFile: {"run": r.describe(), "replication-ratios": r.setUpRatioTable(), "large": r.largeTable(), "wide": r.wideTable()},
 		sizingFile: {"sizes": r.sizeTable()},
 	}
 	for _, t := range pageTables {

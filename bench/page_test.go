@@ -68,7 +68,7 @@ func TestRowsOfThePage(t *testing.T) {
 			rows = append(rows, c.rows...)
 		}
 		for _, w := range rows {
-			if r.wants(g, w) {
+			if r.wants(g, w) && g.name != groupWide { // its table shows all its rows
 				got = append(got, g.name+": "+w.name)
 			}
 		}

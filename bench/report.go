@@ -121,6 +121,7 @@ const (
 	metricWritten     = "written"  // bytes of keys and values
 
 	metricCheckpointPause = "checkpoint_pause" // the longest latency during checkpoints
+	metricPowertools      = "powertools"       // the CPU of that library over the baseline's
 	metricElections       = "elections"        // growth of the cluster's term
 )
 
@@ -151,6 +152,7 @@ var metrics = []struct{ name, unit string }{
 	{metricRead, "B"},
 	{metricWritten, "MB"},
 	{metricValue, ""},
+	{metricPowertools, ""},
 }
 
 // figures are the metrics of one repetition.

@@ -1,11 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,6 +21,7 @@ var sizeRows = []pageRow{
 	{groupSizes, "IDEM", "`IDEM`, with a key of 37 bytes"},
 	{groupSizes, "run", "`run` of a client library, with a UUID as its key"},
 	{groupSizes, "gateway", "a request through the gateway or the middleware"},
+	{groupSizes, "pointer", "a request through the gateway, with its pointer"},
 	{groupSizes, "plain DEDUP", "`DEDUP` without options or a result, with a key of 74 bytes"},
 	{groupSizes, "event", "a delivered event of the inbox"},
 }
@@ -25,7 +31,7 @@ func sizeMeasurements(o options) (all []measurement) {
 		return func(p *process) (int, error) { return o.keys, p.store(u, 0, o.keys) }
 	}
 	for i, fill := range []func(*process) (records int, err error){
-		stores(idemUse), stores(runUse), stores(gatewayUse), stores(plainUse), o.deliverTo,
+		stores(idemUse), stores(runUse), stores(gatewayUse), o.payThrough, stores(plainUse), o.deliverTo,
 	} {
 		all = append(all, measurement{[]row{{name: sizeRows[i].name}}, func(c contender) ([][]figures, error) {
 			f, err := weighAtRest(c, fill)
@@ -63,6 +69,49 @@ func (p *process) usedBytesOfOneKey() (float64, error) {
 		return 0, err
 	}
 	return p.infoNumber("memory", "used_memory")
+}
+
+// payThrough sends requests that get a pointer through a real gateway, whose store is p.
+func (o options) payThrough(p *process) (requests int, err error) {
+	service := newService()
+	defer service.Close()
+	gateway, err := startProxy(filepath.Join(filepath.Dir(p.binary), "hapax"), "gateway", "--listen", "ADDRESS", "--upstream", service.URL,
+		"--store", "redis://"+p.addr(), "--service", "shop", "--scope", "authorization", "--new-keys", "about 6000000/1m")
+	if err != nil {
+		return 0, err
+	}
+	defer gateway.stop()
+	failures := make([]error, 50)
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: len(failures)}}
+	defer client.CloseIdleConnections()
+	var sent atomic.Uint64
+	var clients sync.WaitGroup
+	for i := range failures {
+		clients.Go(func() {
+			for n := sent.Add(1); n <= uint64(o.keys) && failures[i] == nil; n = sent.Add(1) {
+				failures[i] = payWithKey(client, gateway.addr(), seedOf(n).uuid())
+			}
+		})
+	}
+	clients.Wait()
+	return o.keys, cmp.Or(failures...)
+}
+
+func payWithKey(client *http.Client, addr, key string) error {
+	req, err := http.NewRequest(http.MethodPost, "http://"+addr+"/payments", strings.NewReader("amount=5"))
+	if err != nil {
+		return err
+	}
+	req.Header = http.Header{"Authorization": {"Bearer sk_bench"}, "Idempotency-Key": {key}}
+	res, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	if _, err = io.Copy(io.Discard, res.Body); err == nil && res.StatusCode != http.StatusOK {
+		return errors.New("a payment gets " + res.Status)
+	}
+	return err
 }
 
 // deliverTo sends events through a real gateway, whose store is p. That is slow, so they are a twentieth of o.keys.

@@ -40,8 +40,9 @@ func (s seed) id() string          { return string(s[:64]) }
 func (s seed) fingerprint() string { return string(s[64:128]) }
 func (s seed) attempt() string     { return string(s[128:160]) }
 
+// uuid has version 4, by which the gateway knows a random key.
 func (s seed) uuid() string {
-	return string(s[160:168] + "-" + s[168:172] + "-" + s[172:176] + "-" + s[176:180] + "-" + s[180:192])
+	return string(s[160:168] + "-" + s[168:172] + "-4" + s[173:176] + "-8" + s[177:180] + "-" + s[180:192])
 }
 
 // result always has the same length.
