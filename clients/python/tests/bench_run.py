@@ -85,8 +85,8 @@ def pay_with_a_model(operation: object) -> ReceiptModel:
     return MODEL
 
 
-def raw_claim() -> tuple[object, ...]:
-    key, fingerprint = secrets.token_hex(16), hashlib.sha256(json.dumps(REQUEST, sort_keys=True).encode()).hexdigest()
+def raw_claim(request: object = REQUEST) -> tuple[object, ...]:
+    key, fingerprint = secrets.token_hex(16), hashlib.sha256(json.dumps(request, sort_keys=True).encode()).hexdigest()
     options = "RETAIN", 60000, "FINGERPRINT", fingerprint, "ATTEMPT", key, "LABEL", key, "HOLD"
     return "DEDUP", "bench:" + key, "CLAIM", 30000, *options
 
