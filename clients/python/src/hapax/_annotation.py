@@ -13,7 +13,7 @@ import sys
 import types
 import typing
 import warnings
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from datetime import timedelta
 from decimal import Decimal
 from typing import Any, NamedTuple
@@ -23,7 +23,7 @@ from ._bindings import Bindings, Names
 from ._errors import ReturnTypeWarning
 from ._function import closure_of, full_name
 from ._log import callers_stack_level
-from ._scalars import SCALARS
+from ._scalars import JSON_SCALARS, SCALARS
 from ._signature import annotations_of, signature_of
 
 _JSON = (type(None), bool, int, float, str, list, dict)
@@ -33,6 +33,7 @@ _WITHOUT_TEXT = (bytes, bytearray, timedelta)  # plain JSON does not show their 
 _LOADERS = {scalar.kind: scalar.load for scalar in SCALARS.values() if scalar.kind not in _WITHOUT_TEXT}
 _QUALIFIERS = ("Required", "NotRequired", "ReadOnly", "Final", "Annotated")
 _MAX_REMEMBERED = 256
+_flatten = itertools.chain.from_iterable
 
 
 class Hint(NamedTuple):
@@ -388,8 +389,9 @@ def _with_containers(value: Any, union: _Shape) -> Any:
     shape, kind = shapes[0], type(value)
     items = shape.items or [_Shape()]
     if _objects.has_fields(kind):
-        fields = _with_containers(_objects.fields_of(value), _Shape(dict, fields=shape.fields))
-        return _objects.build(kind, fields, _objects.other_attributes(value))
+        layout = _objects.Layout(kind)
+        fields = _with_containers(layout.fields_of(value), _Shape(dict, fields=shape.fields))
+        return layout.build(fields, layout.other_attributes(value))
     if kind is dict:
         value = {name: _with_containers(item, shape.fields.get(name, items[-1])) for name, item in value.items()}
     elif kind in (list, tuple, set, frozenset):
@@ -400,6 +402,8 @@ def _with_containers(value: Any, union: _Shape) -> Any:
 def _conform(data: Any, shape: _Shape, doubts: set[Doubt]) -> Any:
     """Convert plain JSON to this shape. Raise an error if the data does not fit."""
     kind = shape.kind
+    if kind is type(data) and kind in JSON_SCALARS:  # most parts end here
+        return data
     if kind is None:
         return _conform_union(data, shape, doubts)
     if kind is object or getattr(kind, "_is_protocol", False):
@@ -444,11 +448,13 @@ def differences(value: Any, copy: Any) -> Iterator[tuple[object, object]]:
         return
     if type(value) is not type(copy) or (_objects.scalar_base(type(value)) and _objects.attributes(value)):
         yield value, copy
+    pairs: Iterable[tuple[object, object]] = ()
     if isinstance(value, _objects.JSON_OBJECTS) and isinstance(copy, dict):
-        for one, other in zip(value.items(), copy.items(), strict=False):
-            yield from differences(one, other)
+        pairs = zip(_flatten(value.items()), _flatten(copy.items()), strict=False)
     elif isinstance(value, (list, tuple)) and isinstance(copy, (list, tuple)):
-        for one, other in zip(value, copy, strict=False):
+        pairs = zip(value, copy, strict=False)
+    for one, other in pairs:
+        if type(one) is not type(other) or type(one) not in JSON_SCALARS:
             yield from differences(one, other)
 
 
@@ -467,7 +473,7 @@ def _conform_list(data: list[Any], shape: _Shape, doubts: set[Doubt]) -> Any:
             _conform(item, field, doubts) for item, field in zip(data, shape.fields.values(), strict=True)
         )
     if shape.fixed:
-        return tuple(_conform(item, one, doubts) for item, one in zip(data, shape.items, strict=True))
+        return tuple([_conform(item, one, doubts) for item, one in zip(data, shape.items, strict=True)])
     items = [_conform(item, shape.items[0], doubts) for item in data] if shape.items else data
     if kind in (tuple, set, frozenset):
         return kind(items)

@@ -11,7 +11,7 @@ from kombu.utils import json as celery_json
 
 from . import _earlier
 from ._call import Call, Fingerprint
-from ._digest import run_fingerprint
+from ._digest import json_part, run_fingerprint
 from ._function import check_arguments, describe
 from ._log import log
 from ._lost_id import check_key
@@ -69,11 +69,8 @@ class Identity:
         first = request.get(FIRST_ARGUMENTS) or (request.headers or {}).get(FIRST_ARGUMENTS)
         if not first:
             args, kwargs = list(request.args or ()), request.kwargs or {}
-            forms: list[object] = [[args, kwargs]]
-            with contextlib.suppress(TypeError):  # a decorator adds arguments, so their names are unknown
-                forms.append(signature_of(self._task.run).bind(*args, **kwargs).arguments)
-            if own := self.option("fingerprint"):
-                forms = [self._apply(own, args, kwargs)]
+            own = self.option("fingerprint")
+            forms = [self._apply(own, args, kwargs)] if own else self._as_sent_and_by_name(args, kwargs)
             try:
                 first = " ".join(run_fingerprint(form, _as_sent_or_pickled) for form in forms)
             except (TypeError, ValueError, RecursionError) as error:
@@ -85,6 +82,15 @@ class Identity:
         texts = tuple(("arguments", one) for one in sorted(first.split()))
         marks = Marks(texts, "fingerprint= chooses the arguments that count")
         return Fingerprint.of(None)._replace(marks=marks)
+
+    def _as_sent_and_by_name(self, args: list[Any], kwargs: dict[str, Any]) -> list[object]:
+        with contextlib.suppress(TypeError, ValueError, RecursionError):  # JSON is written only once for both forms
+            json_part(dict.fromkeys(kwargs), 1)
+            args, kwargs = [json_part(one, 2) for one in args], {name: json_part(kwargs[name], 2) for name in kwargs}
+        forms: list[object] = [[args, kwargs]]
+        with contextlib.suppress(TypeError):  # a decorator adds arguments, so their names are unknown
+            forms.append(signature_of(self._task.run).bind(*args, **kwargs).arguments)
+        return forms
 
     def fingerprint(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Fingerprint:
         own = self.option("fingerprint") or self._task.idempotency_fingerprint

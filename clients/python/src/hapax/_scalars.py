@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+JSON_SCALARS = frozenset((type(None), bool, int, float, str))
 _MICROSECOND = timedelta(microseconds=1)
 
 
@@ -52,10 +53,13 @@ SCALARS = {
     "int": Scalar(int, int.__repr__, int),  # only if JSON would round it
     "float": Scalar(float, float.__repr__, float),  # only if it is not finite
 }
+TAGS = {scalar.kind: tag for tag, scalar in SCALARS.items()}
 
 
 def tag_of(value: object) -> str | None:
     """A subclass with attributes of its own, such as a Decimal with a currency, has no tag: they would be lost."""
+    if type(value) in TAGS:
+        return TAGS[type(value)]
     for tag, scalar in SCALARS.items():
         if isinstance(value, scalar.kind):
             return tag if type(value) is scalar.kind or not getattr(value, "__dict__", None) else None
