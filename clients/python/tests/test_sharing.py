@@ -28,6 +28,9 @@ class Wallet:
     def key_without_owner(self, order):
         return order
 
+    def key_by_helper(self, order):
+        return self.key_without_owner(order)
+
     __call__ = pay
 
 
@@ -79,6 +82,7 @@ REFUSED = {
     "a bound method": (ANN.pay, by_order, {}),
     "a bound method below a decorator": (passed_on(ANN.pay), by_order, {}),
     "a key of the same object that ignores it": (ANN.pay, ANN.key_without_owner, {}),
+    "a key of the same object whose helper ignores it": (ANN.pay, ANN.key_by_helper, {}),
     "a key of another object": (ANN.pay, Wallet("bob").key_for, {}),
     "an object that can be called": (ANN, by_order, {"name": "pay"}),
     "a partial": (functools.partial(Wallet.pay, ANN), by_order, {"name": "pay"}),
@@ -129,6 +133,79 @@ def test_the_refusal_names_each_object_that_is_ignored(store):
     with pytest.raises(TypeError, match="names bank, later, so"):
         store.client().idempotent(key=lambda: [user, named_later])(lambda: [user, bank, later, named_later])
     later = named_later = Wallet()
+
+
+class Helpers(Wallet):
+    KIND, region = "wallet", None
+    static, of_class = staticmethod(by_order), classmethod(lambda cls, order: order)
+    prefix, name = property(lambda self: self.KIND + type(self).__name__), property(lambda self: self.owner)
+    decorated = passed_on(Wallet.key_for)
+
+    def __init__(self, owner):
+        self.owner = self.ID = owner
+        self.replaced = self.key_for
+
+    def replaced(self, order):
+        return order
+
+    def recursive(self, order):
+        return order or self.recursive("7")
+
+    def by_id(self, order):
+        return self.ID + order
+
+    def by_locals(self, order):
+        return "{self.owner}:{order}".format(**locals())
+
+    def key_for(self, order):
+        return super().key_for(order)
+
+
+WITHOUT_A_FIELD = {
+    "a method": lambda self, order: self.key_without_owner(order),
+    "a method that calls another": lambda self, order: self.key_by_helper(order),
+    "a method that calls itself": lambda self, order: self.recursive(order),
+    "a static method and a class method": lambda self, order: self.static(order) + self.of_class(order),
+    "a property": lambda self, order: self.prefix + order,
+}
+WITH_A_FIELD = {
+    "beside a method without one": lambda self, order: self.key_without_owner(order) + self.owner,
+    "in a property": lambda self, order: self.name + order,
+    "in capitals": lambda self, order: self.by_id(order),
+    "in a decorated method": lambda self, order: self.decorated(order),
+    "in a method that the object has replaced": lambda self, order: self.replaced(order),
+    "through super": lambda self, order: self.key_for(order),
+    "through locals": lambda self, order: self.by_locals(order),
+}
+
+
+def purse_class(store, key, **options):
+    return type("Purse", (Helpers,), {"pay": store.client().idempotent(key, **options)(Wallet.pay)})
+
+
+@pytest.mark.parametrize("case", WITHOUT_A_FIELD)
+def test_a_key_whose_methods_read_no_field_is_refused_before_the_claim(store, case):
+    purse = purse_class(store, WITHOUT_A_FIELD[case])
+    for owner in "ann", "bob":
+        with pytest.raises(TypeError, match=r"reads a field of self, not even through self\..*shared_keys=True"):
+            purse(owner).pay("7")
+    assert purse_class(store, WITHOUT_A_FIELD[case], shared_keys=True)("eve").pay("7") == "eve has paid"
+
+
+@pytest.mark.parametrize("case", WITH_A_FIELD)
+def test_a_key_that_reaches_a_field(store, case):
+    purse = purse_class(store, WITH_A_FIELD[case])
+    assert [purse(owner).pay("7") for owner in ("ann", "bob")] == ["ann has paid", "bob has paid"]
+
+
+def test_the_class_of_the_object_decides_what_a_method_reads(store):
+    purse = purse_class(store, WITHOUT_A_FIELD["a method"])
+    assert type("Own", (purse,), {"key_without_owner": Wallet.key_for})("ann").pay("7") == "ann has paid"
+    with pytest.raises(TypeError, match="reads a field"):
+        purse("bob").pay("7")
+    assert purse_class(store, lambda self, order: f"{self.region or 'eu'}:{order}")("ann").pay("8") == "ann has paid"
+    by_fingerprint = purse_class(store, WITHOUT_A_FIELD["a method"], fingerprint=Wallet.key_for)
+    assert by_fingerprint("ann").pay("9") == "ann has paid"
 
 
 def wallet_class(package, db, prefix, **options):

@@ -36,8 +36,8 @@ class Decorated:
         self._name = name or name_of(function)
         unnamed = "The function's module, name and captured constants count, unless it has name="
         self._hint = "Two functions cannot share a key" if name else unnamed
-        if not shared_keys:
-            _sharing.check(function, [key, fingerprint] if fingerprint else [key], has_name=bool(name))
+        users = [key, fingerprint] if fingerprint else [key]
+        self._check_receiver = None if shared_keys else _sharing.check(function, users, has_name=bool(name))
 
     @functools.cached_property
     def _annotation(self) -> Annotation:
@@ -50,6 +50,8 @@ class Decorated:
         bound = self._signature.bind(*args, **kwargs)
         bound.apply_defaults()
         key = self._key(*bound.args, **bound.kwargs)
+        if self._check_receiver:
+            self._check_receiver(bound.arguments["self"])
         who = self._name + subclass_of(self._function, bound)
         if self._fingerprint:
             fingerprint = self._of_content(who, self._fingerprint(*bound.args, **bound.kwargs))
