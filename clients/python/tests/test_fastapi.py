@@ -182,6 +182,53 @@ def test_a_put_without_a_key_does_not_run_the_caller(store, is_included):
         assert put("/both")[0] == 422  # `caller` may be the only authentication of a route that has POST
 
 
+@pytest.mark.parametrize("is_included", [False, True])
+def test_a_public_put_with_a_key_needs_no_caller(store, is_included):
+    from fastapi import APIRouter, Depends, FastAPI, Header, HTTPException, UploadFile
+    from fastapi.testclient import TestClient
+
+    runs, limits, app = [], [], FastAPI()
+    errors = {"bad": HTTPException(401), "busy": HTTPException(429), "down": ConnectionError()}
+
+    def account(token: Annotated[str, Header()]):
+        if token in errors:
+            raise errors[token]
+        return token
+
+    def limit():
+        if limits:
+            raise limits.pop()
+
+    def public(file: UploadFile):
+        runs.append(file.file.read())
+
+    def private(user: Annotated[str, Depends(account)]):
+        runs.append(user)
+        raise HTTPException(404)
+
+    router = APIRouter() if is_included else app.router
+    router.route_class = hapax.fastapi.idempotent_route(store.async_client(), caller=account)
+    router.add_api_route("/public", public, methods=["PUT"], dependencies=[Depends(limit)])
+    router.add_api_route("/private", private, methods=["PUT"])
+    router.add_api_route("/post", public, methods=["POST"])
+    if is_included:
+        app.include_router(router)
+
+    def send(path="/public", method="PUT", **headers):
+        runs.clear()
+        headers["Idempotency-Key"] = path
+        return http.request(method, path, headers=headers, files={"file": b"data"}).status_code, [*runs]
+
+    with TestClient(app, raise_server_exceptions=False) as http:
+        assert send() == send() == send(token="bad") == (200, [b"data"])
+        assert [send(token="busy"), send(token="down")] == [(429, []), (500, [])]
+        assert [send(token="ann"), send(token="ann")] == [(200, [b"data"]), (200, [])]
+        limits.append(HTTPException(403))
+        assert send(token="ann") == (403, [])
+        assert send("/private", token="bad") == send("/post", "POST", token="bad") == (401, [])
+        assert [send("/private", token="ann"), send("/private", token="ann")] == [(404, ["ann"]), (404, [])]
+
+
 @pytest.mark.parametrize("method", ["POST", "DELETE"])
 def test_a_router_without_protection_is_refused(store, method):
     from fastapi import APIRouter
