@@ -142,7 +142,7 @@ def pay(order: UUID) -> Receipt: return receipt(order)
 """)
     app, functions = celery.Celery(set_as_current=False), dict.fromkeys(options, shop.key)
     pay = app.task(base=IdempotentTask, hapax=store.client(), name=key, shared=False, **functions)(shop.pay)
-    values = [pay.apply([ORDER], task_id="task-1", throw=True).get() for _ in range(2)]
+    values = [pay.apply([ORDER], task_id="task-1", throw=True).result for _ in range(2)]
     assert (values, shop.runs) == ([shop.Receipt(ORDER, shop.Line(Decimal(5)))] * 2, [ORDER])
 
 

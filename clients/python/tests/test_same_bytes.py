@@ -124,7 +124,7 @@ def deep_values() -> list[Any]:
     found = []
     for core in "a", [], ["a"], {"a": None}, Box("a"), Line():
         for depth in range(130):
-            found += [core] if 96 <= depth <= 101 or depth >= 125 else []
+            found += [core, [core, b"tagged"]] if 96 <= depth <= 101 or depth >= 125 else []
             core = [core]
     return found
 

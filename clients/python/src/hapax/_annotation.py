@@ -85,6 +85,9 @@ class _Shape:
     fixed: bool = False  # a tuple has one element for each item
 
 
+_ANY = _Shape()
+
+
 class Annotation:
     """A compiled return annotation, which gives decoded values their classes.
 
@@ -490,7 +493,7 @@ def _conform_dict(data: dict[str, Any], shape: _Shape, doubts: set[Doubt]) -> An
         doubts.add(Doubt.CONSTRUCTED)
         return kind.model_validate(data)
     if _is_typed_dict(kind) or dataclasses.is_dataclass(kind):
-        fields = {name: _conform(item, shape.fields.get(name, _Shape()), doubts) for name, item in data.items()}
+        fields = {name: _conform(item, shape.fields.get(name, _ANY), doubts) for name, item in data.items()}
         if _is_typed_dict(kind):
             return fields
         doubts.add(Doubt.CONSTRUCTED)
