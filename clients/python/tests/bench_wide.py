@@ -6,6 +6,7 @@ and the ratios to the baseline as "value" and "powertools". With the name of a r
 """
 
 import asyncio
+import gc
 import importlib
 import io
 import json
@@ -233,6 +234,7 @@ async def measure(row: Row, releases: dict[str, ModuleType]) -> dict[str, object
         calls["powertools"] = row.powertools
     for call in calls.values():
         await call()  # it connects, and fills the caches
+    gc.freeze()  # or whoever starts a full collection would pay for the objects of all imported modules
     turns = [{name: await cpu_us(call) for name, call in calls.items()} for _ in range(TURNS)]
     ratios = {name: [round(turn[name] / turn["baseline"], 3) for turn in turns] for name in calls if name != "baseline"}
     return {"row": f"Python, {row.name}", "cpu": [round(turn["value"], 1) for turn in turns], **ratios}
