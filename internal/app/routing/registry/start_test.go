@@ -107,3 +107,24 @@ func TestASidecarStartsWithItsFirstNameBesideAnotherService(t *testing.T) {
 	refusalOf(t, m, "{scope: authorization, prefix: 'a:', methods: [POST, PATCH]}")
 	start(t, m, "{scope: shared, prefix: 'a:', methods: [POST, PATCH]}")
 }
+
+// Under v0.14, a route for GitHub had no inbox, so two services could have their records under one prefix.
+func TestAStartRefusesAnInboxThatLeavesItsRecordsBehind(t *testing.T) {
+	const first = "{path: /hooks, webhook: github, secret-env: A, service: a, upstream: 'http://a'"
+	const second = "{path: /hooks, webhook: github, secret-env: B, upstream: 'http://b'"
+	const asBefore = ", inbox: false}"
+	for _, old := range []string{second + asBefore, unnamed(second + asBefore)} {
+		m := newMemory()
+		start(t, m, first+asBefore).stop()
+		start(t, m, old).stop()
+		start(t, m, first+"}")
+		refusal := refusalOf(t, m, second+"}")
+		require.Regexp(t, `lets retries run again.*another service has the inbox.*set inbox: false`, refusal)
+		require.Equal(t, refusal, refusalOf(t, m, second+"}"))
+		start(t, m, second+asBefore).stop()
+		start(t, m, "{path: /hooks, webhook: github, secret-env: C, service: new, upstream: 'http://c'}")
+
+		start(t, m, second+"}", confirmation(refusal)).stop()
+		start(t, m, second+"}")
+	}
+}
