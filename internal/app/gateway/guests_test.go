@@ -78,12 +78,12 @@ func TestOnlyGuestsPass(t *testing.T) {
 	t.Parallel()
 	s := newExistingShop(t)
 	g := start(t, s.service, withAdmin+oneRoute(byField+", guests: pass, max-body: 10, status-path: /operations"))
-	guests := []string{meGuest, `Me: {"data":null}`, `Me: {"data":{"user":{"id":null}}}`, "Me: null", "Me-Status: 401", "Me-Status: 403"}
+	guests := []string{meGuest, `Me: {"data":null}`, `Me: {"data":{"user":{"id":null}}}`, "Me: null", "Me: {}", "Me: { }", "Me-Status: 401", "Me-Status: 403"}
 	for i, guest := range guests {
 		g.pay("k", guest).is(t, 200, fmt.Sprint("payment ", i+1, " of 8 bytes"))
 	}
 	for _, unclear := range []string{
-		"Me: ", "Me: <html>", "Me: {}", "Me: []", "Me-Status: 500", "Me-Status: 302", `Me: {"data":{}}`, `Me: {"data":{"user":{"id":""}}}`,
+		"Me: ", "Me: <html>", `Me: {"user":{"id":"ann"}}`, "Me: []", "Me-Status: 500", "Me-Status: 302", `Me: {"data":{}}`, `Me: {"data":{"user":{"id":""}}}`,
 		`Me: {"data":{"user":{"id":false}}}`, `Me: {"data":{"user":{"id":{}}}}`, `Me: {"data":{"user":{"id":"a","id":"b"}}}`,
 		`Me: {"data":{"user":null},"errors":[{"message":"no database"}]}`, `Me: {"data":{"user":{"id":"ann"}},"errors":[{}]}`,
 	} {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/jsonfield"
@@ -14,10 +15,13 @@ import (
 // maxAnswerBytes bounds the memory of a question. An endpoint that describes one user needs far less.
 const maxAnswerBytes = 256 << 10
 
+var emptyObject = regexp.MustCompile(`^\s*\{\s*\}\s*$`)
+
 // callerInJSON reads the caller from the answer of an endpoint that the service has for its own clients.
 //
-// Only null means a guest. A missing field may be a typing error in the setting, and GraphQL also answers null if a
-// resolver has failed. If these counted as guests, all requests could pass unprotected.
+// Only null means a guest, and an answer that is just {}, as NextAuth sends it. A field that is missing from any other
+// answer may be a typing error in the setting, and GraphQL also answers null if a resolver has failed. If these counted
+// as guests, all requests could pass unprotected.
 func callerInJSON(answer io.Reader, path string) (string, error) {
 	text, err := io.ReadAll(io.LimitReader(answer, maxAnswerBytes+1))
 	switch {
@@ -38,6 +42,8 @@ func callerInJSON(answer io.Reader, path string) (string, error) {
 		return jsonfield.Text(found.Values[0]), nil
 	case hasNullOn(text, path):
 		return "", &Refusal{error: errors.New("the auth service answered null in place of " + path)}
+	case emptyObject.Match(text):
+		return "", &Refusal{error: errors.New("the auth service answered {}")}
 	}
 	return "", unfitAnswer("has no text or number in %s. Check auth-field", path)
 }
