@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
@@ -16,8 +19,16 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
-// This file finds out what a route with observe would have done. The request passes, and waits for nothing. Beside it,
-// the route's own checks run on a shadow of the request, so that observing and protecting cannot disagree.
+// This file finds out what a route with observe would have done. The request always passes. The route's own checks
+// run on a shadow of the request, so that observing and protecting cannot disagree.
+//
+// The checks run beside the request, unless they ask an auth service. Laravel writes the whole session after each
+// request, so a question beside the request would undo its changes. A question afterwards would race with the client's
+// next request, and would no longer find the order that was paid. So the question comes first, as on a protected route.
+
+// observedAuthPatience is how long an observed request waits for its checks. An auth service that hangs must not stop
+// the traffic. One that waits for the lock of a session cannot undo a change.
+const observedAuthPatience = time.Second
 
 // observationBytes is what an observation counts against max-buffer-memory without a long body. It can outlast its
 // request while it waits for an auth service, so max-requests does not limit it.
@@ -59,6 +70,8 @@ func (g *Gateway) reportVerdict(rt *route, r *http.Request, verdict watch.Verdic
 // observation follows one request.
 type observation struct {
 	shadow *exchange
+	judged chan struct{} // is closed when the verdict is reported
+	users  atomic.Int32  // of the shadow's memory
 
 	mu       sync.Mutex
 	ended    time.Time
@@ -73,10 +86,17 @@ func (x *exchange) passObserved() error {
 		x.g.reportVerdict(rt, r, watch.Passed)
 		return x.pass()
 	}
-	o := &observation{shadow: x.newShadow()}
+	o := &observation{shadow: x.newShadow(), judged: make(chan struct{})}
+	o.users.Store(1)
+	isStream := r.ContentLength < 0 && r.ProtoMajor > 1 // its client may wait for a response before it sends more
 	switch {
 	case !o.reserve(0):
 		o.begin(nil, errNoMemory)
+	case strings.HasPrefix(rt.Scope, "auth:") && !isStream:
+		o.users.Add(1) // the request keeps the same bytes until the service has taken them
+		defer o.release()
+		o.begin(x.readAhead(rt.bytesToJudge(r.ContentLength), o.reserve))
+		o.await(r.Context(), rt.authPatience)
 	case r.ContentLength == 0:
 		o.begin(nil, nil)
 	default:
@@ -103,6 +123,24 @@ func (rt *route) bytesToJudge(length int64) int {
 	return int(length)
 }
 
+// readAhead returns the start of the body. The service still gets all of the body, and any error with which it ends.
+func (x *exchange) readAhead(wantedBytes int, reserve func(bytes int) bool) ([]byte, error) {
+	const stepBytes = 32 << 10
+	start := &x.upload.previewed
+	for start.Len() < wantedBytes {
+		step := min(stepBytes, wantedBytes-start.Len())
+		if !reserve(start.Len() + step) {
+			return nil, errNoMemory
+		}
+		if _, err := io.CopyN(start, readerFunc(x.upload.begin(x.request.Body, 0).readOn), int64(step)); err == io.EOF {
+			break
+		} else if err != nil {
+			return nil, errUnreadBody
+		}
+	}
+	return start.Bytes(), nil
+}
+
 func (x *exchange) newShadow() *exchange {
 	shadow := &exchange{g: x.g, route: x.route, began: x.began, path: x.path, isShadow: true}
 	shadow.request = x.request.Clone(context.WithoutCancel(x.request.Context()))
@@ -121,12 +159,26 @@ func (o *observation) reserve(bodyBytes int) bool {
 	return o.shadow.shares.buffer.GrowTo(context.Background(), memory.New, observationBytes+memory.CostOf(bodyBytes), 0)
 }
 
+func (o *observation) release() {
+	if o.users.Add(-1) == 0 {
+		o.shadow.shares.buffer.ShrinkTo(0)
+	}
+}
+
+func (o *observation) await(ctx context.Context, patience time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	select {
+	case <-o.judged:
+	case <-ctx.Done():
+	}
+}
+
 // begin takes the copy of the body, or the reason why there is none.
 func (o *observation) begin(body []byte, err error) {
 	x := o.shadow
 	if err != nil {
-		x.shares.buffer.ShrinkTo(0)
-		x.g.reportVerdict(x.route, x.request, watch.Skipped, "cause", err.Error())
+		o.report(watch.Skipped, "cause", err.Error())
 		return
 	}
 	x.body = body
@@ -136,10 +188,16 @@ func (o *observation) begin(body []byte, err error) {
 		defer context.AfterFunc(x.g.aborted, cancel)()
 		x.request = x.request.WithContext(ctx)
 		verdict, details := o.judge()
-		x.body = nil
-		x.shares.buffer.ShrinkTo(0)
-		x.g.reportVerdict(x.route, x.request, verdict, details...)
+		o.report(verdict, details...)
 	}()
+}
+
+func (o *observation) report(verdict watch.Verdict, details ...any) {
+	x := o.shadow
+	x.body = nil
+	o.release()
+	x.g.reportVerdict(x.route, x.request, verdict, details...)
+	close(o.judged)
 }
 
 func (o *observation) judge() (verdict watch.Verdict, details []any) {

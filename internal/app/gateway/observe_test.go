@@ -6,7 +6,9 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/redis/go-redis/v9"
@@ -68,7 +70,7 @@ func TestAnObservedRouteNeedsNoStoreAndRefusesNothing(t *testing.T) {
 		{payMutation, meAnn, `first operation=[0-9a-f]{64}$`, 1},
 		{payMutation, meAnn, `repeat-answered operation=[0-9a-f]{64} distance=\d`, 1},
 		{payMutation, `Me: {"data":{"user":{"id":"bob"}}}`, "first", 1},
-		{payMutation, "Me: {}", "refused cause=auth-unavailable reason=.*Check auth-field", 1},
+		{payMutation, `Me: {"data":{}}`, "refused cause=auth-unavailable reason=.*Check auth-field", 1},
 		{"[" + payMutation + "]", meAnn, "refused cause=unclear-request", 0},
 		{"", meAnn, "refused cause=no-document", 0},
 		{partsOf("operations="+payMutation, file), asParts, "refused cause=body-too-large", 0},
@@ -86,7 +88,7 @@ func TestAnObservedRouteNeedsNoStoreAndRefusesNothing(t *testing.T) {
 	g.postChunked(file, meAnn).is(t, 200, fmt.Sprintf("of %d bytes", len(file)))
 	v.next("refused cause=body-too-large")
 	require.NotRegexp(t, `\bann\b|mutation`, g.out.String())
-	require.Zero(t, g.buffers.UsedBytes())
+	until(t, func() bool { return g.buffers.UsedBytes() == 0 })
 }
 
 func TestAnObservedRouteReportsThePathsThatItWouldRefuse(t *testing.T) {
@@ -172,10 +174,13 @@ func TestARepeatWithoutAnAnswerIsToldApart(t *testing.T) {
 	v.next("repeat-unanswered")
 }
 
-func TestAnObservedRequestWaitsNeitherForAuthNorForMemory(t *testing.T) {
+func TestAnObservedRequestPassesWithoutAuthAndWithoutMemory(t *testing.T) {
 	t.Parallel()
 	auth, asked, release := held(t)
-	g := start(t, newExistingShop(t).service, "max-buffer-memory: 1MB\n"+oneRoute("scope: 'auth:"+auth.URL+"', timeout: 1h"+observing))
+	file := "max-buffer-memory: 1MB\n" + oneRoute("scope: 'auth:"+auth.URL+"', timeout: 1h"+observing)
+	g := newGateway(t, &redis.Options{Addr: newStore(t).Addr}, newExistingShop(t).URL, file)
+	g.firstRoute().authPatience = time.Millisecond
+	g.runPatiently()
 	v := verdictsOf(g)
 	g.pay("k").is(t, 200, "payment 1")
 	<-asked
@@ -191,7 +196,7 @@ func TestAnObservedRequestWaitsNeitherForAuthNorForMemory(t *testing.T) {
 
 	release()
 	v.next("refused cause=unknown-caller")
-	require.Zero(t, g.buffers.UsedBytes())
+	until(t, func() bool { return g.buffers.UsedBytes() == 0 })
 }
 
 func TestABodyThatTheServiceDoesNotTakeIsSkipped(t *testing.T) {
@@ -202,4 +207,31 @@ func TestABodyThatTheServiceDoesNotTakeIsSkipped(t *testing.T) {
 	g.pay("k").is(t, 502, "#upstream-unreachable")
 	verdictsOf(g).next("skipped cause=.*whole body")
 	require.Zero(t, g.buffers.UsedBytes())
+}
+
+// As in Laravel, each request reads the session when it begins, and writes all of it when it ends.
+func TestAnObservedQuestionUndoesNoChangeOfTheSession(t *testing.T) {
+	t.Parallel()
+	var items, answered atomic.Int64
+	s := newService(t, func(w http.ResponseWriter, r *http.Request) {
+		session := items.Load()
+		if r.URL.Path == "/me" {
+			fmt.Fprint(w, `{"data":{"user":{"id":"ann"}}}`)
+			items.Store(session)
+			answered.Add(1)
+			return
+		}
+		questions := answered.Load()
+		body, _ := io.ReadAll(r.Body)
+		items.Store(session + 1)
+		fmt.Fprintf(w, "item %d of %d bytes after %d questions", session+1, len(body), questions)
+	})
+	g := start(t, s, oneRoute(byField+", key-from: digest, methods: [POST], retention: 1h, max-body: 200KB"+observing))
+	v, long := verdictsOf(g), strings.Repeat("x", 300_000)
+	for i, body := range []string{"", "book", long[:100_000], long} {
+		g.do("POST /cart", body).is(t, 200, fmt.Sprintf("item %d of %d bytes after %d questions", 2*i+1, len(body), 2*i+1))
+		v.next("(first|refused cause=body-too-large)")
+		g.postChunked(body+"s", meAnn).is(t, 200, fmt.Sprintf("item %d of %d bytes after %d questions", 2*i+2, len(body)+1, 2*i+2))
+		v.next("(first|refused cause=body-too-large)")
+	}
 }
