@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -133,6 +134,17 @@ func vendurePayment(token, method, card string) shopRequest {
 
 func cardPayment(token string) shopRequest { return vendurePayment(token, "card", "good") }
 
+// asMultipart sends a payment as a client for uploads does, with a new boundary and without a file.
+func asMultipart(payment shopRequest) shopRequest {
+	var body strings.Builder
+	form := multipart.NewWriter(&body)
+	_ = form.WriteField("operations", payment.body) // a builder cannot fail
+	_ = form.WriteField("map", "{}")
+	_ = form.Close()
+	payment.contentType, payment.body = form.FormDataContentType(), body.String()
+	return payment
+}
+
 // overlap sends the second request while the first waits for the bank, and returns how often the bank was called.
 // With leaves, the first client gives up before that, as at a reload.
 func (v vendure) overlap(order string, first, second shopRequest, leaves bool) int {
@@ -185,6 +197,10 @@ var vendureCases = map[string]func(t *testing.T, v vendure){
 		otherTab.path += "?languageCode=en"
 		v.wantOneOfTwo(order, cardPayment(token), otherTab, false)
 	},
+	"two tabs with multipart requests": func(_ *testing.T, v vendure) {
+		token, order := v.newOrder()
+		v.wantOneOfTwo(order, asMultipart(cardPayment(token)), asMultipart(vendurePayment(token, "card", "good too")), false)
+	},
 	"two devices": func(_ *testing.T, v vendure) {
 		logIn := v.newCustomer()
 		laptop, phone := logIn(), logIn()
@@ -211,6 +227,17 @@ var vendureCases = map[string]func(t *testing.T, v vendure){
 		token, order := v.newOrder()
 		harness.WantEqual(t, "PAYMENT_DECLINED_ERROR", v.payJudged(vendurePayment(token, "card", "empty"), "first").field(t, "errorCode"))
 		harness.WantEqual(t, "PaymentSettled", v.payJudged(cardPayment(token), "repeat-answered").field(t, "state"))
+		harness.WantEqual(t, 2, v.bank.callsFor(order))
+	},
+	"a decline under an alias": func(t *testing.T, v vendure) {
+		token, order := v.newOrder()
+		withAlias := func(card string) shopRequest {
+			payment := vendurePayment(token, "card", card)
+			payment.body = strings.Replace(payment.body, "addPaymentToOrder", "paid: addPaymentToOrder", 1)
+			return payment
+		}
+		harness.WantEqual(t, "PAYMENT_DECLINED_ERROR", v.payJudged(withAlias("empty"), "first").field(t, "errorCode"))
+		harness.WantEqual(t, "PaymentSettled", v.payJudged(withAlias("good"), "repeat-answered").field(t, "state"))
 		harness.WantEqual(t, 2, v.bank.callsFor(order))
 	},
 	"a refund": func(t *testing.T, v vendure) {
@@ -246,8 +273,8 @@ var vendureCases = map[string]func(t *testing.T, v vendure){
 	},
 }
 
-// payJudged lets the bank answer only after the verdict. The gateway asks for the order beside an observed payment, and
-// would find none after a bank that answers at once.
+// payJudged lets the bank answer only after the verdict. On a slow machine, an observed payment stops waiting for the
+// gateway's question, which would then find no order.
 func (v vendure) payJudged(payment shopRequest, verdict string) shopAnswer {
 	release := v.bank.hold()
 	defer release()

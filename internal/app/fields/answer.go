@@ -10,6 +10,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/jsonfield"
 )
 
+// AnyResult begins the path of a field in the only result of a GraphQL response, whatever alias the client has given it.
+const AnyResult = "data." + Any + "."
+
 // MetByAnswer reports whether the JSON of a response meets a condition. When in doubt, it meets none.
 //
 // ofGraphQL is MayBeGraphQL of the request. Beside the field that the condition reads, another one may have paid, and
@@ -19,19 +22,33 @@ func (cs Conditions) MetByAnswer(body []byte, ofGraphQL bool) bool {
 	text := q.json()
 	return text != nil && slices.ContainsFunc(cs, func(c Condition) bool {
 		steps := strings.Split(c.Name, ".")
+		anyResult := strings.HasPrefix(c.Name, AnyResult)
+		if ofGraphQL || anyResult {
+			name, ok := onlyResult(text)
+			if anyResult {
+				steps[1], ok = name, ok && !strings.ContainsAny(name, "."+Any) // no alias has these
+			}
+			if !ok || hasNestedRival(text, steps) {
+				return false
+			}
+		}
 		met, _ := q.hasAt(text, steps, c.accepts) // with an error, it is false
-		return met && (!ofGraphQL || hasOneResult(text) && !hasNestedRival(text, steps))
+		return met
 	})
 }
 
 // typeName is a field that clients add by themselves, and that has no resolver.
 const typeName = "__typename"
 
-func hasOneResult(text json.RawMessage) bool {
+// onlyResult returns the name of the field in data. ok is false if there are more or none, or if there are errors.
+func onlyResult(text json.RawMessage) (name string, ok bool) {
 	var answer struct{ Data map[string]json.RawMessage }
 	err := json.Unmarshal(text, &answer)
 	delete(answer.Data, typeName)
-	return err == nil && len(answer.Data) == 1 && !jsonfield.HasErrors(text)
+	for name = range answer.Data {
+		break
+	}
+	return name, err == nil && len(answer.Data) == 1 && !jsonfield.HasErrors(text)
 }
 
 // hasNestedRival looks between data and the object that the last step reads, because a schema can group its mutations,

@@ -27,7 +27,7 @@ func TestOnlyAnExactDeclineReleasesTheKey(t *testing.T) {
 		plain, harmless = `{"query":"red shoes"}`, "Accept: */*"
 	)
 	s := newService(t, answersAsTold)
-	g := start(t, s, oneRoute(shared+", max-response: 100, nothing-done-if: ['body:data.pay.code=DECLINED', 'body:paid=false', 'body:data.shop.card.code=NO']"))
+	g := start(t, s, oneRoute(shared+", max-response: 100, nothing-done-if: ['body:data.pay.code=DECLINED', 'body:paid=false', 'body:data.shop.card.code=NO', 'body:data.*.why=FUNDS']"))
 	for i, c := range []struct {
 		request, answer, header string
 		runs                    int64
@@ -38,6 +38,7 @@ func TestOnlyAnExactDeclineReleasesTheKey(t *testing.T) {
 		{plain, besidePayment, harmless, 2},
 		{payMutation, `{"data":{"__typename":"Mutation","pay":{"code":"DECLINED","why":"funds"}}}`, harmless, 2},
 		{payMutation, `{"data":{"shop":{"order":null,"card":{"code":"NO"}}}}`, harmless, 2},
+		{payMutation, `{"data":{"__typename":"Mutation","alias":{"why":"FUNDS"}}}`, harmless, 2},
 
 		{payMutation, declined, "Say: done", 1},
 		{payMutation, declined, "Say: unknown", 1},
@@ -46,6 +47,11 @@ func TestOnlyAnExactDeclineReleasesTheKey(t *testing.T) {
 		{payMutation, `{"data":{"shop":{"gift":{"ok":true},"card":{"code":"NO"}}}}`, harmless, 1},
 		{payMutation, `{"data":{"pay":{"code":"DECLINED"},"again":null}}`, harmless, 1},
 		{payMutation, besideErrors, harmless, 1},
+		{plain, `{"data":{"a":{"why":"FUNDS"},"b":{"why":"FUNDS"}}}`, harmless, 1},
+		{plain, `{"data":[{"why":"FUNDS"},{"id":1}]}`, harmless, 1},
+		{plain, `{"data":{"*":[{"why":"FUNDS"},{"id":1}]}}`, harmless, 1},
+		{payMutation, `{"data":{"alias":{"why":"FUNDS"}},"errors":[{}]}`, harmless, 1},
+		{payMutation, `{"data":{"alias":{"id":1},"alias":{"why":"FUNDS"}}}`, harmless, 1},
 		{`{"extensions":{"persistedQuery":{}}}`, besidePayment, harmless, 1},
 		{`{"id":"7f","variables":{}}`, besidePayment, harmless, 1},
 		{"compressed", besidePayment, "Content-Encoding: gzip", 1},

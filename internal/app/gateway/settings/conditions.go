@@ -72,8 +72,9 @@ func checkRequestCondition(c fields.Condition) error {
 
 // answerConditions reads an item of nothing-done-if.
 func answerConditions(text string) (fields.Conditions, error) {
-	if strings.Contains(text, fields.Any) {
-		return nil, must(false, "exact, without *, because another value or element may mean that the service has paid")
+	if strings.Contains(strings.TrimPrefix(text, "body:"+fields.AnyResult), fields.Any) {
+		return nil, must(false, "exact, without *, because another value or element may mean that the service has paid. "+
+			"Only the result of GraphQL may have any name, as in body:data.*.code=DECLINED")
 	}
 	return fieldConditions(text, "a field of the response's JSON and its value, such as body:status=declined", fields.InBody)
 }
