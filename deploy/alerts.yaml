@@ -35,7 +35,7 @@ groups:
         expr: max by (job) (hapax_quarantined) == 1
         for: 1m
         annotations:
-          summary: "{{ $labels.job }} was restored, and begins no operation. Complete the lost operations, and run hapax ops resume."
+          summary: "{{ $labels.job }} may have lost data, and begins no operation. Complete the lost operations, and run hapax ops resume."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/restore.md#complete-the-lost-operations
       - alert: HapaxMemoryLow
         # The server decides, as for the warning in its log.

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/clusterops"
+	"github.com/hapaxkv/hapax/internal/base/quarantine"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
@@ -15,7 +16,8 @@ const forgetHelp = `Remove drained groups from the cluster for ever. Stop their 
 
 --lose-slots is the last resort. It gives up the keys of the named groups, which must be down, and of the
 slots that 'hapax cluster check' reports as lost. Another group then serves these slots, without their keys
-or with older copies. OPERATIONS IN THESE SLOTS CAN RUN AGAIN. Restoring a backup loses less.`
+or with older copies. OPERATIONS IN THESE SLOTS CAN RUN AGAIN, so that group is in quarantine: it begins no
+operation until 'hapax ops resume'. Restoring a backup loses less.`
 
 func clusterForget(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
@@ -70,7 +72,7 @@ func (r *clusterRun) remove(ctx context.Context, f *changeFlags, c *clusterops.C
 		r.say("Forgotten: %s. Stop these nodes for good, delete their directories, and take their addresses out of cluster-join and out of the URLs of clients.", joinIDs(removal.Groups))
 	}
 	if len(removal.Takes) > 0 {
-		r.say("The %s can be used again. Find out which operations were in them, for example from your payment provider.", counted(removal.Takes.Count(), "slot"))
+		r.say("Each group that has got some of the %s is in quarantine, so it begins no operation. %s", counted(removal.Takes.Count(), "slot"), quarantine.Advice)
 	}
 	r.say("Back up all groups now. Their earlier backups do not fit together with later ones.")
 	return nil
@@ -93,6 +95,7 @@ func (r *clusterRun) printRemoval(c *clusterops.Cluster, removal *clusterops.Rem
 	}
 	if len(removal.Takes) > 0 {
 		r.say("WARNING: THIS LOSES DATA. Operations in these %d of the %d slots CAN RUN AGAIN, and their waiting webhooks are lost.", removal.Takes.Count(), slotmap.Slots)
+		r.say("So a group that gets them begins no operation, in any of its slots, until you run 'hapax ops resume'.")
 	}
 	if slices.ContainsFunc(removal.Takes, func(s clusterops.Step) bool { return slices.Contains(removal.Groups, s.From) }) {
 		r.say("Be sure that the lost nodes are off, and stay off. If they only cannot be reached, they go on serving these slots to their own clients. " +

@@ -11,16 +11,16 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/store/open"
 )
 
-const resumeHelp = `End the quarantine of a restored store, so that operations can begin again.
+const resumeHelp = `End the quarantine of a store, so that operations can begin again.
 
-The store lacks the operations that ran after its backup. First complete them with
+After a restore, a repair or 'cluster forget --lose-slots', the store lacks operations. First complete them with
 'hapax ops resolve-many --create', or their retries run again. See docs/operating/restore.md.
 
 The command reaches the leader of every group, and is safe to repeat.`
 
 func opsResume(where *storeFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "resume", Short: "Let operations begin on a restored store, in all groups", Long: resumeHelp, Args: cobra.NoArgs,
+		Use: "resume", Short: "Let operations begin on a store in quarantine, in all groups", Long: resumeHelp, Args: cobra.NoArgs,
 
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -115,7 +115,7 @@ func consoleShowsAQuarantine(t *testing.T, b browser) {
 	harness.WantPost(t, g.URL()+"/hooks", "event", http.StatusOK)
 	c := harness.StartConsole(t, nil, "--dir", dir)
 	b.open(c.Link)
-	const quarantine = "The store is in quarantine after a restore"
+	const quarantine = "The store is in quarantine after a loss of data"
 	b.sees(quarantine, "hapax ops resume", "was restored from a backup")
 	inbox := b.window(t)
 	inbox.open(c.Link)

@@ -212,6 +212,13 @@ func TestTwoDisksAreLost(t *testing.T) {
 	}
 	last.Launch()
 	c.AllHaveTheReceipt()
+	harness.WantEqual(t, true, refusesOperations(t, c.Ask, "k"))
+	harness.OperatorAt(t, "redis+sentinel://"+strings.Join(c.Addrs(), ",")).Want(0, "Resumed", "resume")
+	last.Kill()
+	last.Launch()
+	c.AwaitAll()
+	last.Lead()
+	harness.WantEqual(t, false, refusesOperations(t, c.Ask, "k"))
 }
 
 // The nodes have the machine's clock, because a backup compares it with the time in their logs.

@@ -117,4 +117,10 @@ func TestForgetNoticesThatAnEmptiedGroupRuns(t *testing.T) {
 	tool.Want(0, "CAN RUN AGAIN", forget...)
 	g.AwaitGood()
 	second.Want(`"paid"`, "GET", key)
+
+	t.Log("the retry of a lost operation waits for the operator")
+	lost := harness.KeyIn(0, 8191)
+	harness.WantEqual(t, true, refusesOperations(t, second.Ask, lost))
+	harness.OperatorAt(t, "redis://"+second.Addrs()[0]).Want(0, "Resumed", "resume")
+	harness.WantEqual(t, false, refusesOperations(t, second.Ask, lost))
 }

@@ -31,7 +31,7 @@ func TestAGatewayWaitsForTheEndOfAQuarantine(t *testing.T) {
 	harness.WantPost(t, g.URL()+"/pay", "lost", http.StatusServiceUnavailable)
 	harness.WantPost(t, g.URL()+"/hooks", "event", http.StatusOK)
 	harness.WaitFor(t, func() bool { return strings.Count(g.Log.String(), "outcome=stalled") >= 3 }, "the delivery does not wait")
-	g.AwaitLog("is in quarantine after a restore")
+	g.AwaitLog("is in quarantine after a loss of data")
 	harness.WaitForPage(t, "http://"+admin+"/metrics", "\nhapax_gateway_store_quarantined 1\n")
 	harness.WantEqual(t, http.StatusOK, harness.Exchange(http.MethodGet, "http://"+admin+"/readyz", "", nil).Status)
 	harness.WantEqual(t, 0, service.RunsOf("event"))

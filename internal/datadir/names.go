@@ -39,6 +39,8 @@ const (
 	BackupTailName = "BACKUP-TAIL"
 	// RestoredName says that the store comes from a backup or an RDB file. The first start, and the first as a node, depend on it.
 	RestoredName = "RESTORED"
+	// RepairedName is an empty file. It says that a repair has lost records, and that no start has begun the quarantine yet.
+	RepairedName = "REPAIRED"
 	// PurgedName has the time up to which the files are purged, in Unix milliseconds. No start depends on it.
 	PurgedName = "PURGED"
 	// CheckedName has the time up to which the result files have had their background check, in the same form.
@@ -76,7 +78,7 @@ const (
 
 var (
 	reservedNames = []string{ManifestName, LockName, SocketName, WALDir, SnapshotDir, ResultDir, AuditName, BackupName, BackupHistoryName, PurgedName,
-		BackupTailName, RestoredName, NoLogLockName, HaltedName, TermsName, FormatsName, GivenUpName, CheckedName, RescueFailedName}
+		BackupTailName, RestoredName, RepairedName, NoLogLockName, HaltedName, TermsName, FormatsName, GivenUpName, CheckedName, RescueFailedName}
 	numberedName = regexp.MustCompile(`^(` + RepairPrefix + `|` + AsidePrefix + `)\d+(\` + UnfinishedSuffix + `)?$`)
 )
 

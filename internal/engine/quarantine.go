@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,12 +9,21 @@ import (
 	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
-// settleQuarantine puts a restored store into quarantine at its first start. It runs at the end of each recovery of a
-// standalone store, also of one that is about to found a cluster. The other nodes get the quarantine with the data.
+// settleQuarantine puts a store into quarantine at its first start after a restore, or after a repair that has lost
+// records. It runs at the end of each recovery of a standalone store, also of one that is about to found a cluster. The
+// other nodes get the quarantine with the data.
+func settleQuarantine(e *Engine) error {
+	if err := settleRestore(e); err != nil {
+		return err
+	}
+	return settleRepair(e)
+}
+
+// settleRestore acts on the note of a restore.
 //
 // The note is written before the record, and names it. So a start that does not find the record writes it again, whether
 // a crash has lost it, or the server keeps no log.
-func settleQuarantine(e *Engine) error {
+func settleRestore(e *Engine) error {
 	note, err := datadir.LoadRestored(e.opts.FS, e.opts.Dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -35,7 +45,35 @@ func settleQuarantine(e *Engine) error {
 	case note.Resume && !e.Store.Quarantined(): // --resume does not vouch for what an earlier restore has lost
 		return nil
 	}
-	note.StartedMilli, note.Resume, note.QuarantineLSN = e.Clock.NowMilli(), false, e.Last()
+	note.StartedMilli = e.Clock.NowMilli()
+	return beginNotedQuarantine(e, note)
+}
+
+// settleRepair removes the marker file of a repair only after the log has the quarantine, so a crash cannot lose both.
+// Without a log, the quarantine lasts as any other write does: beyond a restart only with a snapshot.
+func settleRepair(e *Engine) error {
+	marked, err := datadir.IsMarkedRepaired(e.opts.FS, e.opts.Dir)
+	if err != nil {
+		return fmt.Errorf("cannot tell whether a repair has lost operations: %w", err)
+	}
+	if !marked {
+		return nil
+	}
+	// The note of an earlier restore must name this quarantine too, or settleRestore would end it at the next start.
+	if note := datadir.ReadRestored(e.opts.FS, e.opts.Dir); note.UpToMilli != 0 {
+		note.StartedMilli = cmp.Or(note.StartedMilli, e.Clock.NowMilli())
+		err = beginNotedQuarantine(e, note)
+	} else {
+		err = setQuarantined(e, true)
+	}
+	if err != nil {
+		return err
+	}
+	return datadir.UnmarkRepaired(e.opts.FS, e.opts.Dir)
+}
+
+func beginNotedQuarantine(e *Engine, note datadir.Restored) error {
+	note.Resume, note.QuarantineLSN = false, e.Last()
 	if !e.Store.Quarantined() {
 		note.QuarantineLSN++
 	}

@@ -111,7 +111,7 @@ func (m *Machine) Move(slots slotmap.Range, to slotmap.ID, by shard.Witness) com
 		case l.store.Ownership().Doubted:
 			l.finish(o, 0, failed("This group was restored and waits for the others, or was forgotten"))
 		case l.store.Quarantined():
-			l.finish(o, 0, refused("This group is in quarantine after a restore, so its slots stay. %s", quarantine.Advice))
+			l.finish(o, 0, refused("This group is in quarantine, so its slots stay. %s", quarantine.Advice))
 		case l.source != nil || s.Given != nil || s.Import != nil:
 			l.finish(o, 0, failed("This group takes part in another move"))
 		case !s.Runs.At(slots.First).Held:
@@ -178,6 +178,7 @@ func (m *Machine) Take(slots slotmap.Range, by shard.Witness) command.Order {
 		})
 		if l.fits(s) && l.exclusively(func(tx *shard.Tx) {
 			l.o.Host.Missed(0, 0)
+			tx.SetQuarantined(true) // the slots lack their records, so retries would run again
 			l.putMoved(tx, s, 0, o.by, fmt.Sprintf("took slots %v, which no group had", slots))
 		}) {
 			l.tellAll()

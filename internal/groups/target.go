@@ -91,7 +91,7 @@ func (l *leader) beginImport(m *message) {
 	case s.Restored:
 		abort(false, "it was restored, and waits for the other groups")
 	case l.store.Quarantined():
-		abort(true, "it is in quarantine after a restore. "+quarantine.Advice)
+		abort(true, "it is in quarantine. "+quarantine.Advice)
 	case s.Import != nil || s.Given != nil || l.source != nil:
 		abort(false, "it takes part in another move")
 	case move.Epoch <= s.Runs.Within(move.Slots).Epoch():

@@ -75,7 +75,7 @@ func TestNoOperationBeginsInQuarantine(t *testing.T) {
 		require.NoError(t, rdb.Do(t.Context(), command...).Err(), command)
 	}
 	for _, command := range beginnings {
-		require.ErrorContains(t, rdb.Do(t.Context(), command...).Err(), "MISCONF This store was restored", command)
+		require.ErrorContains(t, rdb.Do(t.Context(), command...).Err(), "MISCONF This store may have lost operations", command)
 	}
 	_, metrics := page(t, port, "/metrics")
 	require.Contains(t, metrics, "\nhapax_quarantined 1\n")
@@ -171,4 +171,40 @@ func TestADamagedNoteOfARestoreStopsTheStart(t *testing.T) {
 	r := begin(t, nil, "", "--dir", dir, "--port", testserver.FreePort(t))
 	require.False(t, r.prints("Ready to accept connections"))
 	require.Regexp(t, `RESTORED is damaged.*Restore it again`, r.stdout.String())
+}
+
+// loseManifest makes a repair necessary, which then cannot tell how far the log has reached if the log is gone too.
+func loseManifest(t *testing.T, dir string, withLog bool) {
+	r := onDisk(t, dir)
+	require.Equal(t, "+OK", r.dial().do("SAVE"))
+	require.Zero(t, r.stop())
+	require.NoError(t, os.Truncate(filepath.Join(dir, datadir.ManifestName), 0))
+	if withLog {
+		require.NoError(t, os.RemoveAll(filepath.Join(dir, datadir.WALDir)))
+	}
+}
+
+func TestARepairThatLosesRecordsBeginsAQuarantine(t *testing.T) {
+	t.Parallel()
+	dest := backupWith(t, func(*client) {})
+	for name, dir := range map[string]string{
+		"a new store": t.TempDir(), "a store that was once restored": restoredFrom(t, dest, "--resume"), "a drill": restoredFrom(t, dest, "--drill"),
+	} {
+		r := onDisk(t, dir)
+		pay(r.dial(), "kept")
+		require.Zero(t, r.stop())
+		loseManifest(t, dir, false)
+		require.NotContains(t, succeeds(t, "repair", dir, "--yes"), "quarantine", name)
+		require.False(t, startsInQuarantine(t, dir), name)
+
+		loseManifest(t, dir, true)
+		require.Contains(t, succeeds(t, "repair", dir, "--yes"), "the store starts in quarantine", name)
+		require.True(t, startsInQuarantine(t, dir), name)
+		r = onDisk(t, dir)
+		require.True(t, r.quarantined(), "%s, at its second start", name)
+		wantReplay(r.dial(), "kept")
+		r.resume()
+		require.Zero(t, r.stop())
+		require.False(t, startsInQuarantine(t, dir), name)
+	}
 }

@@ -13,7 +13,7 @@ func (s *Server) watchQuarantine() {
 	}
 	s.cron.quarantined = now
 	if now {
-		s.instance.Logf(loglevel.Warning, "This store was restored and is in quarantine, so no operation begins. %s", quarantine.Advice)
+		s.instance.Logf(loglevel.Warning, "This store may have lost operations and is in quarantine, so no operation begins. %s", quarantine.Advice)
 	} else {
 		s.instance.Logf(loglevel.Notice, "The quarantine has ended, so operations can begin")
 	}

@@ -41,6 +41,9 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 	if err := r.planLeaving(); err != nil || !yes {
 		return &r.RepairReport, err
 	}
+	if err := r.markLoss(); err != nil {
+		return &r.RepairReport, err
+	}
 	if err := r.saveManifest(); err != nil {
 		return &r.RepairReport, err
 	}

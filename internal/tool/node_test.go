@@ -124,7 +124,7 @@ func TestDamagedNode(t *testing.T) {
 	require.Contains(t, report.Lost, "the later records of this node")
 	requireGood(t, check(t, fs, dir))
 	s := start(t, fs)
-	require.EqualValues(t, 1, s.Last())
+	require.EqualValues(t, 1+quarantineRecord, s.Last())
 	s.stop()
 }
 
@@ -198,9 +198,12 @@ func TestNewCluster(t *testing.T) {
 		s := start(t, after)
 		value, _ := s.get(3, "a")
 		require.Equal(t, "1", value, "stopped after %d changes", n)
-		require.EqualValues(t, 4, s.Last())
+		require.EqualValues(t, 4+quarantineRecord, s.Last(), "stopped after %d changes", n)
 		s.stop()
 	}
 	_, err = newClusterIn(tell(t, 3).fs, false)
 	require.ErrorContains(t, err, "belongs to no node of a cluster")
 }
+
+// quarantineRecord is what the first start logs after a repair that may have lost records.
+const quarantineRecord = 1

@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/quarantine"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -70,7 +71,7 @@ const (
 //
 //  1. the directory is locked; manifest, snapshots and log are read whole, and
 //     what to do is decided. Without Yes this is all.
-//  2. The log is cut, or taken away, with a copy of all that goes.
+//  2. If records are lost, a marker file asks for a quarantine. The log is cut, or taken away, with a copy of all that goes.
 //  3. Damaged snapshots are moved away.
 //  4. The manifest is written.
 //
@@ -138,6 +139,9 @@ func (r *repair) do() error {
 			return err
 		}
 	}
+	if err := r.markLoss(); err != nil {
+		return err
+	}
 	if err := r.saveManifest(); err != nil {
 		return err
 	}
@@ -159,6 +163,15 @@ func (r *repair) do() error {
 	r.did("wrote %s", datadir.ManifestName)
 	r.Kept = r.kept()
 	return r.takeUnusedResults(r.next.Snapshots)
+}
+
+// markLoss makes the next start begin a quarantine, if the plan loses records. It comes before any other change, because
+// a repair that is interrupted and run again may no longer see the loss.
+func (r *repair) markLoss() error {
+	if r.Lost == "" {
+		return nil
+	}
+	return datadir.MarkRepaired(r.FS, r.Path)
 }
 
 // saveManifest copies the manifest to the directory for what is moved away.
@@ -294,6 +307,9 @@ func (r *RepairReport) WriteText(w io.Writer) error {
 		l.add("lost: nothing")
 	} else {
 		l.add("%slost: %s", would, r.Lost)
+	}
+	if r.Lost != "" && r.Done {
+		l.add("the store starts in quarantine, so no operation begins. %s", quarantine.Advice)
 	}
 	return l.write(w)
 }

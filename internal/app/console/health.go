@@ -177,8 +177,8 @@ func (s sample) inQuarantine() bool { return s.Disk.Quarantined.Value == 1 }
 
 func (f *findings) restore(s sample) {
 	if s.inQuarantine() {
-		f.add(bad, "The store is in quarantine after a restore, so no operation begins.",
-			"Complete the operations since the backup with `hapax ops resolve-many --create`, and then run `hapax ops resume`.")
+		f.add(bad, "The store is in quarantine after a loss of data, so no operation begins.",
+			"Complete the lost operations with `hapax ops resolve-many --create`, and then run `hapax ops resume`.")
 	}
 	if upToMilli := s.Disk.RestoredUpToMilli; upToMilli > 0 {
 		f.add(warn, "The store was restored from a backup, with the data up to "+time.UnixMilli(upToMilli).UTC().Format(time.DateTime)+" UTC.",

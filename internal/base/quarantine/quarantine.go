@@ -1,7 +1,8 @@
 // Package quarantine has what the server and its tools must agree on about a store in quarantine.
 //
-// A restored store lacks the operations after its backup, so their retries would run again. It is therefore in
-// quarantine: it lets no operation begin until its operator has completed those, and has run hapax ops resume.
+// A restored store lacks the operations after its backup, so their retries would run again. A repair can lose operations
+// too, and so does a group that takes lost slots. Such a store is in quarantine: it lets no operation begin until its
+// operator has completed the lost ones, and has run hapax ops resume.
 package quarantine
 
 // Marker names the record that a store has while it is in quarantine. That record is a library of functions, because a
@@ -10,7 +11,7 @@ package quarantine
 const Marker = "hapax:quarantine"
 
 // Advice ends the messages about a store in quarantine.
-const Advice = "Complete the operations since the backup, and then run hapax ops resume. See docs/operating/restore.md"
+const Advice = "Complete the lost operations, and then run hapax ops resume. See docs/operating/restore.md"
 
 // CreateScript claims a free key and accepts the claim, in one atomic step. A transaction cannot do that, because
 // ACCEPT needs the token from CLAIM. Its arguments are the retention and, if there is one, the result.

@@ -9,7 +9,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/command"
 )
 
-var errQuarantined error = command.Error("MISCONF This store was restored and is in quarantine, so no operation may begin. " + quarantine.Advice)
+var errQuarantined error = command.Error("MISCONF This store may have lost operations and is in quarantine, so no operation may begin. " + quarantine.Advice)
 
 var createScriptSHA = fmt.Sprintf("%x", sha1.Sum([]byte(quarantine.CreateScript)))
 

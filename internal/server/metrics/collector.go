@@ -48,7 +48,7 @@ func truth(b bool) int64 {
 
 // singles are the metrics with one value, except those of command.CounterNames.
 var singles = append(named(),
-	gauge("quarantined", "1 while a restored store lets no operation begin, until hapax ops resume.", func(s *command.Stats) int64 { return truth(s.Store.Quarantined) }),
+	gauge("quarantined", "1 while the store lets no operation begin after a restore or another loss of data, until hapax ops resume.", func(s *command.Stats) int64 { return truth(s.Store.Quarantined) }),
 	gauge("uptime_seconds", "Time since the start.", func(s *command.Stats) int64 { return s.Process.UptimeSec }),
 	gauge("loading", "1 while the store is loaded from disk.", func(s *command.Stats) int64 { return truth(s.Load.Running) }),
 	gauge("clients", "Open connections.", func(s *command.Stats) int64 { return s.Clients.Connected }),

@@ -51,6 +51,7 @@ var removers = map[string]string{
 	"internal/datadir Dir.Collect":         "it knows the manifest and the holds",
 	"internal/datadir Manifest.Write":      "only its own temporary file, as vfs.Replace does",
 	"internal/datadir .UnmarkRescueFailed": "only its marker, in a directory without a store",
+	"internal/datadir .UnmarkRepaired":     "only its marker, which has no data",
 }
 
 // checkRemovers looks only at calls, because fields have these names too.

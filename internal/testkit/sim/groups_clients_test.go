@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/quarantine"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
 )
@@ -132,8 +133,12 @@ var (
 		{name: "dedup", look: "DEDUP % INFO WITHTOKENS", write: func(t *thing, now contents, word string, rnd *rand.Rand) ([]string, func(contents) contents) {
 			const accept = "return(redis.call('DEDUP',KEYS[1],'ACCEPT',redis.call('DEDUP',KEYS[1],'CLAIM',1000)[2],'RESULT',ARGV[1]))"
 			i := rnd.IntN(2)
+			if now[i] != "" { // in one transaction with the claim, DEL would also run in quarantine
+				now[i] = ""
+				return []string{"DEL " + t.keys[i]}, setTo(now)
+			}
 			now[i] = word + strings.Repeat("x", 200)
-			return []string{"DEL " + t.keys[i], "EVAL " + accept + " 1 " + t.keys[i] + " " + now[i]}, setTo(now)
+			return []string{"EVAL " + accept + " 1 " + t.keys[i] + " " + now[i]}, setTo(now)
 		}},
 		{ // the key ends at the time of its last word
 			name: "expiring", look: "LRANGE % 0 -1", ordered: true,
@@ -292,6 +297,8 @@ func (c *crowd) turnedAway(replies []string) (to *site, is bool) {
 			c.redirects++
 			return c.sites[words[2]], true
 		case words[0] == "-CLUSTERDOWN", words[0] == "-LOADING", words[0] == "-READONLY", words[0] == "-MISCONF", strings.HasPrefix(reply, abortedForRoom):
+			return nil, true
+		case strings.HasPrefix(reply, "*2\r\n-MISCONF ") && strings.HasSuffix(reply, quarantine.Advice+"\r\n:0\r\n"): // a claim, and a DEL of nothing
 			return nil, true
 		case reply[0] == '-' || strings.Contains(reply, "\r\n-"):
 			c.fail("a client gets %q", replies)

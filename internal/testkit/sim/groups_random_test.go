@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hapaxkv/hapax/internal/base/quarantine"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/tool"
@@ -452,6 +453,7 @@ func (s *storm) heard(e *errand) bool {
 		if s.happened[e.args[1]+" done"]++; e.done != nil {
 			e.done()
 		}
+	case e.args[0] == "FUNCTION": // repair tries again to end the quarantine
 	case !strings.HasPrefix(replies[0], "-MOVEFAILED ") && !strings.HasPrefix(replies[0], "-ERR "):
 		s.fail("%s: %q", e.args, replies[0])
 	case strings.Contains(replies[0], "checksum") || strings.Contains(replies[0], "cannot be applied") || strings.Contains(replies[0], "flushed"):
@@ -515,6 +517,11 @@ func (s *storm) repair() {
 	}
 	if len(states) == 0 {
 		return
+	}
+	for _, g := range s.groups {
+		if n := g.server(); n != nil && n.eng.Store.Quarantined() {
+			s.give(0, g, []string{"FUNCTION", "DELETE", quarantine.Marker}, nil)
+		}
 	}
 	found, g := slotmap.Check(states), s.anyGroup()
 	for _, missing := range found.Missing {

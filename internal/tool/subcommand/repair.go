@@ -19,7 +19,8 @@ func repairCommand() *command {
 backup, use restore instead: it may lose less. Stop the server first.
 
 With --yes it cuts the log at the first damage, removes damaged snapshots, and writes a
-new manifest. Everything that it removes is kept in DIR/repair-N.
+new manifest. Everything that it removes is kept in DIR/repair-N. If records may be lost,
+the store starts in quarantine, and no operation begins until hapax ops resume.
 
 --new-cluster is for the last node of a cluster whose other nodes are permanently lost. It makes
 DIR a standalone store. Start it with cluster-nodes, and the new nodes with empty

@@ -54,7 +54,7 @@ func warningsOf(ctx context.Context, name string, node redis.Cmdable, info info)
 			". Later operations can run again, and later events of an inbox are lost")
 	}
 	if info["quarantined"] == "1" {
-		warnings = append(warnings, name+" is in quarantine after a restore, so new operations get 503, and deliveries wait. "+quarantine.Advice)
+		warnings = append(warnings, name+" is in quarantine after a loss of data, so new operations get 503, and deliveries wait. "+quarantine.Advice)
 	}
 	if info.memory().Evicts && node.ConfigGet(ctx, "idem-evict").Val()["idem-evict"] == "yes" {
 		warnings = append(warnings, name+" has idem-evict yes. When its memory is full it evicts records, and a retry then runs again. Set idem-evict no")
