@@ -192,6 +192,9 @@ func TestAnObservedRequestPassesWithoutAuthAndWithoutMemory(t *testing.T) {
 	taken.setOwner(other, 1<<20)
 	g.do("POST /", strings.Repeat("x", 500<<10), "Idempotency-Key: long").is(t, 200, "payment 2 of 512000 bytes")
 	v.next("skipped cause=.*max-buffer-memory")
+	g.useHTTP2() // a stream is not read ahead, but copied while it passes
+	g.postChunked(strings.Repeat("x", 500<<10), "Idempotency-Key: long").is(t, 200, "payment 3 of 512000 bytes")
+	v.next("skipped cause=.*max-buffer-memory")
 	taken.setOwner(other, 0)
 
 	release()
