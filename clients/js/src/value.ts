@@ -1,7 +1,8 @@
 // How the value of a function or a job is stored, and its type when it comes back.
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual, types } from 'node:util';
-import { parseJSON, unicode } from './digest.js';
+import { parseJSON } from './json.js';
+import { unicode } from './json-writer.js';
 import { checkFunction } from './options.js';
 import { decodeReply, encodeReply, maxResultBytes } from './stored.js';
 

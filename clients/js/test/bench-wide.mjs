@@ -42,6 +42,7 @@ const line = (i) => ({
   tags: ['new', 'sale'],
   gift: i % 5 === 0,
 });
+const small = { cents: 500 };
 const nested = (i, depth) => (depth === 0 ? i : { level: depth, child: nested(i, depth - 1) });
 const inputs = {
   records: () => listOf(line),
@@ -83,7 +84,7 @@ function withPowertools(work) {
 
 /** Measures a function whose `argument` or `value` is the named input. With `replays`, all calls have one key. */
 function ofFunction({ argument, value, replays }) {
-  const [given, returned] = [inputs[argument]?.() ?? { cents: 500 }, inputs[value]?.() ?? { paid: true }];
+  const [given, returned] = [inputs[argument]?.() ?? small, inputs[value]?.() ?? { paid: true }];
   const replacer = [argument, value].includes('bigints') ? bigintsAsText : undefined;
   const isBytes = Buffer.isBuffer(given);
   const protect = withPowertools(async () => returned);
@@ -151,19 +152,26 @@ async function ofService(framework, input, options) {
   const child = fork(process.argv[1], [url]);
   const ask = async (message) => (child.send(message), (await once(child, 'message'))[0]);
   const [port, agent] = [await ask({ framework, options }), new http.Agent({ keepAlive: true })];
-  const body = Buffer.from(JSON.stringify({ input: inputs[input]() }));
-  const post = async (side) => {
+  const large = Buffer.from(JSON.stringify({ input: inputs[input]() }));
+  const post = async (side, body = large) => {
     const headers = { 'content-type': 'application/json', 'idempotency-key': randomUUID() };
     const request = http.request({ host, port, agent, method: 'POST', path: `/${side}`, headers });
     const [res] = await once(request.end(body), 'response');
     assert.equal(String(Buffer.concat(await res.toArray())), '{"paid":true}');
   };
   try {
-    return await measure(['baseline', 'hapax', 'powertools'], post, () => ask('cpu'));
+    const sides = ['baseline', 'hapax', 'powertools'];
+    for (const side of sides) await warmUp(() => post(side, JSON.stringify(small)));
+    return await measure(sides, post, () => ask('cpu'));
   } finally {
     agent.destroy();
     child.disconnect();
   }
+}
+
+/** The turns alone are too few calls for V8 to compile the code that runs once in each call. */
+async function warmUp(call) {
+  for (let i = 0; i < 50; i++) await Promise.all(Array.from({ length: 30 }, call));
 }
 
 /** Each turn gives each side about the same CPU time. The figures are for one call. */
@@ -205,6 +213,10 @@ if (process.send) {
   process.once('message', serve);
 } else {
   const rows = pattern ? [...allRows()].filter(([row]) => new RegExp(pattern).test(row)) : Object.entries(published);
+  const protect = withPowertools(async () => small);
+  await warmUp(() => twoCommands(randomUUID(), JSON.stringify(small), () => '1'));
+  await warmUp(() => client.run(randomUUID(), () => small, { fingerprint: small }));
+  await warmUp(() => protect({ key: randomUUID(), small }));
   for (const [row, run] of rows) console.log(JSON.stringify({ row, ...(await run()) }));
   redis.disconnect();
 }

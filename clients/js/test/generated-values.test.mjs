@@ -1,18 +1,19 @@
-// Seeded JSON gives the same values, stored bytes and errors as with the package of v0.7.
+// Seeded JSON and values give the same values, fingerprints, stored bytes and errors as with v0.7 and v0.14.
 // HAPAX_SEED repeats a run, and HAPAX_VALUES sets the number of values.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
+import { inspect } from 'node:util';
 import { packageDir, root, tempDir } from './kit.mjs';
 
 const require = createRequire(import.meta.url);
 const [seed, count] = [Number(process.env.HAPAX_SEED ?? 1), Number(process.env.HAPAX_VALUES ?? 3000)];
 
 /** Builds the modules for values and digests from the commit that CHANGELOG.md names. */
-function buildRelease() {
-  const [, commit] = /v0\.7 is `([0-9a-f]+)`/.exec(readFileSync(`${root}CHANGELOG.md`, 'utf8'));
+function buildRelease(release) {
+  const [, commit] = new RegExp(`${release} is\\s+\\W(\\w+)`).exec(readFileSync(`${root}CHANGELOG.md`, 'utf8'));
   const [dir, ts] = [tempDir(), require('typescript')];
   const input = execFileSync('git', ['archive', `${commit}:clients/js/src`], { cwd: root, maxBuffer: 1 << 26 });
   execFileSync('tar', ['-x', '-C', dir], { input });
@@ -24,8 +25,10 @@ function buildRelease() {
   return dir;
 }
 
-const load = (dir) => ({ ...require(`${dir}/value.js`), ...require(`${dir}/digest.js`) });
-const [released, current] = [load(buildRelease()), load(`${packageDir}dist`)];
+const load = (dir, ...names) => Object.assign({}, ...names.map((name) => require(`${dir}/${name}.js`)));
+const [released, last] = ['v0.7', 'v0.14'].map((release) => load(buildRelease(release), 'value', 'digest'));
+const current = load(`${packageDir}dist`, 'value', 'digest', 'canonical', 'json');
+process.emitWarning = () => {}; // of arrays with names
 
 let state = seed;
 const below = (n) => (state = (state * 48271) % 2147483647) % n;
@@ -40,32 +43,45 @@ const number = () =>
   pick('', '', '', `.${someDigits()}`, '.0', '.30000000000000004', `.${'0'.repeat(16)}`) +
   pick('', '', '', '', '', 'e400', 'E-400', 'e+5', 'e-323', `e${'0'.repeat(16)}1`);
 
+const double = () =>
+  pick(1, 1, 1, -1) *
+  pick(
+    below(1200),
+    below(2 ** 31) / pick(1, 10, 100, 1000),
+    below(2000) / 100,
+    below(2000) * 0.01,
+    (2 ** 31 - 2 + below(4)) / pick(1, 100),
+    10 ** below(23) - below(2),
+    Math.sin(below(1e6)) * 10 ** (below(40) - 15),
+  );
+
 const text = () =>
   JSON.stringify(
-    pick('a', 'é😀', '__proto__', digits(19), `id: ${number()}`, `"[${number()}`, '\\', '1.1.1.1.1.1.1.1.1'),
+    pick('a', 'é😀', '__proto__', digits(19), `id: ${number()}`, `"[${number()}`, '\\', '\\":', '1.1.1.1.1.1.1.1.1'),
   );
 
 function json(depth = 0) {
   const some = (part) => Array.from({ length: below(4) }, part).join();
   const list = () => `[${some(() => json(depth + 1))}]`;
   const object = () => `{${some(() => `${text()}:${json(depth + 1)}`)}}`;
-  const other = () => pick('null', 'true', '5', '1e400', '0.5', '1e-400');
+  const other = () => pick('null', 'true', 'false', '5', '1e400', '0.5', '1e-400', JSON.stringify(double()));
   return space() + pick(number, text, text, other, ...(depth < 3 ? [list, list, object, object] : []))() + space();
 }
 
+function attempt(step) {
+  try {
+    return step();
+  } catch (error) {
+    return `${error}`;
+  }
+}
+
 function observe({ decodeValue, encodeValue, runFingerprint, canonicalDocument }, bytes) {
-  const attempt = (step) => {
-    try {
-      return step();
-    } catch (error) {
-      return `${error}`;
-    }
-  };
   return [
     () => decodeValue(bytes),
     () => encodeValue(decodeValue(bytes)),
     () => runFingerprint(decodeValue(bytes)),
-    () => canonicalDocument(bytes),
+    () => canonicalDocument(bytes)?.toString(),
   ].map(attempt);
 }
 
@@ -73,7 +89,8 @@ test('generated values', () => {
   for (let n = 0; n < count; n++) {
     const document = below(20) ? json() : json().slice(0, -1);
     const bytes = Buffer.from(document);
-    assert.deepEqual(observe(current, bytes), observe(released, bytes), `HAPAX_SEED=${seed}: ${document}`);
+    for (const release of [released, last])
+      assert.deepEqual(observe(current, bytes), observe(release, bytes), `HAPAX_SEED=${seed}: ${document}`);
   }
 });
 
@@ -82,4 +99,67 @@ test('1e400 is text only beside 16 digits, as in v0.7', () => {
     assert.deepEqual(decodeValue(Buffer.from('[1e400,"1234567890123456789"]')), ['1e400', '1234567890123456789']);
     assert.deepEqual(decodeValue(Buffer.from('[1e400,"123"]')), [Infinity, '123']);
   }
+});
+
+const word = () =>
+  below(60)
+    ? pick('a', 'b', 'B', '', '10', '9', '__proto__', 'é', '😀', '\uffff', '"', '\\', '\n', '\x1f', '\x7f', '\x80', ' ')
+    : pick('\ud800', '\udc00a');
+const words = () => word().repeat(pick(1, 1, 1, 2, 64, 65, below(30) ? 3 : 9000)) + pick('', word());
+
+const odd = () =>
+  pick(NaN, -Infinity, Symbol.iterator, Math.abs, new Map(), new Date(NaN), Buffer.from('a'), new URL('a:b'), Array(2));
+
+/** Lists of objects have few names, so that equal and nearly equal orders follow each other. */
+function value(depth = 0) {
+  const some = (part) => Array.from({ length: below(5) }, part);
+  const list = () =>
+    Object.assign(
+      some(() => value(depth + 1)),
+      below(20) ? {} : { name: 1 },
+    );
+  const members = () => some(() => [below(4) ? pick('a', 'b', 'c') : words(), below(8) ? value(depth + 1) : undefined]);
+  const object = () => Object.setPrototypeOf(Object.fromEntries(members()), pick(Object.prototype, null));
+  const other = () => pick(null, true, false, -0, BigInt(someDigits()), new Date(below(2 ** 31) * 1001));
+  return below(80) ? pick(double, double, words, other, ...(depth < 3 ? [list, list, object, object] : []))() : odd();
+}
+
+function compare(given) {
+  const [got, want] = [current, last].map(({ runFingerprint, parsedForm, encodeValue }) =>
+    [() => runFingerprint(given), () => String(parsedForm(given)), () => encodeValue(given)].map(attempt),
+  );
+  assert.deepEqual(got, want, `HAPAX_SEED=${seed}: ${inspect(given, { depth: 4 })}`);
+}
+
+test('generated arguments', () => {
+  for (let n = 0; n < count; n++) compare(value());
+});
+
+test('deep, large and cyclic arguments, and a getter that takes a fingerprint', () => {
+  const nested = (depth) =>
+    depth === 0
+      ? 1
+      : pick(
+          (a) => [a],
+          (a) => ({ a }),
+        )(nested(depth - 1));
+  const cycle = {};
+  cycle.a = [cycle];
+  const getter = {
+    a: 'before',
+    get b() {
+      return current.runFingerprint({ inner: 'x'.repeat(20) });
+    },
+  };
+  const large = [Array.from({ length: 20_000 }, double), ['é'.repeat(2 ** 21), 1]];
+  for (const given of [nested(128), nested(129), cycle, getter, ...large]) compare(given);
+});
+
+test('a form stays as it is when the next one is written', () => {
+  assert.equal(String([current.canonical([1]), current.canonical([2])]), '[1],[2]');
+});
+
+test('a stored value may be deeper than JSON.stringify allows', () => {
+  const stored = Buffer.from(`${'['.repeat(50_000)}0.30000000000000004${']'.repeat(50_000)}`);
+  for (const { decodeValue } of [last, current]) assert.equal(decodeValue(stored).length, 1);
 });

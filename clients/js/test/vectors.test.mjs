@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
 import { cut, newToken, ownerOf } from '../dist/commands.js';
-import { canonicalDocument, runFingerprint } from '../dist/digest.js';
+import { runFingerprint } from '../dist/digest.js';
+import { canonicalDocument } from '../dist/json.js';
 import { Guard } from '../dist/http/guard.js';
 import { parseKey } from '../dist/http/identity.js';
 import { Problem } from '../dist/http/problem.js';
@@ -76,7 +77,9 @@ each('profileIDs', async (v) => {
 
 each('redirectIDs', (v) => assert.equal(idAfterRedirect(v.id), v.next));
 
-each('canonicalJSON', (v) => assert.equal(canonicalDocument(Buffer.from(v.json)) ?? null, v.canonical, v.json));
+each('canonicalJSON', (v) =>
+  assert.equal(canonicalDocument(Buffer.from(v.json))?.toString() ?? null, v.canonical, v.json),
+);
 
 each('fingerprints', async (v) => {
   const options = { canonicalJSON: v.canonicalJSON, fingerprintHeaders: Object.keys(v.headers ?? {}) };

@@ -1,10 +1,11 @@
 // What makes two requests the same: docs/internals/format/operation.md.
 import { type OperationOptions, optionsOf } from '../settings.js';
-import { canonicalDocument, digest, type Part } from '../digest.js';
+import { digest, type Part } from '../digest.js';
+import { canonicalDocument } from '../json.js';
 import { Problem, type Profile } from './problem.js';
 
 /** The bytes of a body. If a parser has consumed them, the canonical JSON of what it gave to the handler. */
-export type Body = Buffer | { json: string };
+export type Body = Buffer | { json: Buffer };
 
 export interface Target {
   path: string;

@@ -1,7 +1,7 @@
 // What Express and Fastify share: the requests and streams of Node.
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
-import { parsedForm } from '../digest.js';
+import { parsedForm } from '../canonical.js';
 import type { HeaderMap } from '../stored.js';
 import type { Body } from './identity.js';
 import { Problem, tooLarge } from './problem.js';

@@ -1,5 +1,5 @@
 // Finds the caller of a request with the user's function `scope`.
-import { unicode } from '../digest.js';
+import { unicode } from '../json-writer.js';
 import { lostIdIn, namesNoCaller } from '../lost-id.js';
 import { idText, warnOnce } from '../options.js';
 import type { Incoming } from './incoming.js';
