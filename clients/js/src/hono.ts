@@ -2,7 +2,7 @@ import type { AnyClient } from './client.js';
 import { Guard } from './http/guard.js';
 import { placementOf } from './http/hono-routes.js';
 import type { HttpOptions } from './http/options.js';
-import { Problem } from './http/problem.js';
+import { ConsumedBody } from './http/problem.js';
 import { describe, learnCors, readBody, serve, toHeaderMap, whole } from './http/web.js';
 import type { HeaderMap } from './stored.js';
 
@@ -34,10 +34,10 @@ export function idempotency<C extends HonoContext = HonoContext>(client: AnyClie
     }
     // Hono remembers a body that earlier middleware has read through c.req.
     const remembered = () =>
-      c.req.arrayBuffer().then(
-        (bytes) => whole(request, Buffer.from(bytes)),
-        () => Promise.reject(new Problem('unreadable-body')),
-      );
+      c.req
+        .arrayBuffer()
+        .then((bytes) => whole(request, Buffer.from(bytes)))
+        .catch(() => Promise.reject(new ConsumedBody()));
     const response = await serve(guard, {
       context: c,
       request,

@@ -685,3 +685,53 @@ describe('a PUT that is too large passes with its whole body', () => {
     assert.deepEqual([JSON.parse(first.text), retry.replayed], [order, true]);
   });
 });
+
+describe('a PUT whose body other middleware has read', () => {
+  const drain = (req, res, next) => req.resume().on('end', next);
+  const readers = {
+    'all of it': drain,
+    'a part': (req, res, next) => req.once('readable', () => (req.read(3), next())),
+    'into objects of its own': [drain, (req, res, next) => ((req.body = new Map()), next())],
+    'as text': (req, res, next) => (req.setEncoding('utf8'), next()),
+  };
+  const ok = (req, res) => res.send('ran');
+  const put = async (t, app) =>
+    send(await listening(t, app.listen(0, host)), newKey(), { method: 'PUT' }).then((got) => got.problem ?? got.text);
+
+  for (const [name, read] of Object.entries(readers)) {
+    test(`${name}: it passes with a warning, unless the user has asked to protect it`, async (t) => {
+      const { mock } = t.mock.method(process, 'emitWarning', () => {});
+      for (const scope of [() => undefined, 'shared', () => 'alice'])
+        assert.equal(await put(t, express().use(read, idempotency(connect(t), { scope }), ok)), 'ran');
+      assert.match(mock.calls.at(-1).arguments[0], /runs unprotected, because other middleware has read its body/);
+
+      const protect = (methods) => idempotency(connect(t), { scope: 'shared', methods });
+      assert.equal(await put(t, express().use(read, protect(['PUT']), ok)), 'unreadable-body');
+      assert.equal(await put(t, express().put('/pay', read, protect(), ok)), 'unreadable-body');
+    });
+  }
+
+  test('in Hono, it passes too', async (t) => {
+    t.mock.method(process, 'emitWarning', () => {});
+    const app = new Hono()
+      .use((c, next) => c.req.raw.text().then(next), forHono.idempotency(connect(t), { scope: 'shared' }))
+      .all('/pay', (c) => c.text('ran'));
+    const status = async (method) =>
+      (await app.request('/pay', { method, body: 'a', headers: { 'idempotency-key': newKey() } })).status;
+    assert.deepEqual([await status('PUT'), await status('POST')], [200, 400]);
+  });
+
+  test('half a body does not pass, because its retry would run too', async (t) => {
+    const lenient = (req, res, next) => express.json()(req, res, () => next());
+    for (const before of [[], [lenient]]) {
+      const [arrived, ended] = [gate(), gate()];
+      const watch = (req, res, next) => ((res.end = () => ended.open(res.statusCode)), next(), arrived.open());
+      const app = express().use(watch, before, idempotency(connect(t), { scope: 'shared' }), ok);
+      const half = { method: 'PUT', headers: { 'content-length': 100 } };
+      const request = send(await listening(t, app.listen(0, host)), newKey(), half);
+      await arrived;
+      request.leave();
+      assert.equal(await ended, 400);
+    }
+  });
+});

@@ -4,7 +4,7 @@ import type { Readable } from 'node:stream';
 import { parsedForm } from '../canonical.js';
 import type { HeaderMap } from '../stored.js';
 import type { Body } from './identity.js';
-import { Problem, tooLarge } from './problem.js';
+import { ConsumedBody, Problem, tooLarge } from './problem.js';
 
 /**
  * Node does not say when a handler ends without a response, which some do after their client has left. So an
@@ -62,12 +62,12 @@ export function parsedBody({ headers, body, rawBody }: Parsed, isPlaceholder = f
   if (Buffer.isBuffer(rawBody)) return rawBody;
   if (Buffer.isBuffer(body)) return body;
   // Parsers of multipart keep the files elsewhere.
-  if (body === undefined || isPlaceholder || /^\s*multipart\//i.test(type)) throw new Problem('unreadable-body');
+  if (body === undefined || isPlaceholder || /^\s*multipart\//i.test(type)) throw new ConsumedBody();
   if (typeof body === 'string' && !/json/i.test(type)) return Buffer.from(body);
   try {
     return { json: parsedForm(body) };
   } catch {
-    throw new Problem('unreadable-body');
+    throw new ConsumedBody();
   }
 }
 
@@ -125,13 +125,14 @@ export async function peekBody(stream: Peekable, maxBytes: number, mayPass: bool
   // A parser may have read an empty body already.
   if (state.ended && stream.readableLength === 0 && !stream.readableDidRead) return Buffer.alloc(0);
   const isWhole = !stream.readableDidRead || stream.readableLength >= (stream[putBackBytes] ?? Infinity);
-  if (!isWhole || stream.readableFlowing) throw new Problem('unreadable-body');
+  if (!isWhole || stream.readableFlowing) throw new ConsumedBody();
   const chunks: Buffer[] = [];
   let sizeBytes = 0;
   for (;;) {
     if (stream.readableLength > 0) {
+      if (stream.readableEncoding) throw new ConsumedBody(); // text that was decoded may have lost bytes
       const chunk = stream.read() as Buffer;
-      if (!Buffer.isBuffer(chunk)) throw new Problem('unreadable-body'); // text that was decoded may have lost bytes
+      if (!Buffer.isBuffer(chunk)) throw new Problem('unreadable-body');
       chunks.push(chunk);
       sizeBytes += chunk.length;
     }

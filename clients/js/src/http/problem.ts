@@ -125,5 +125,12 @@ export class Problem extends Error {
   }
 }
 
+/** Other middleware has read the body, and has left nothing to compare. A retry would meet the same problem. */
+export class ConsumedBody extends Problem {
+  constructor() {
+    super('unreadable-body');
+  }
+}
+
 export const tooLarge = (maxBytes: number): Problem =>
   new Problem('body-too-large', `The body may have at most ${maxBytes} bytes.`);
