@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# check.sh test [ARGUMENT...] | test-at END | test-across | test-starter | test-example | test-kotlin | lint | format
+# check.sh test [ARGUMENT...] | test-at END | test-across | test-starter | test-example | test-kotlin | bench | lint | format
 #
 # The arguments of `test` go to Maven. END is that of tools/versions.sh. The formatter covers all Java in the repository.
 set -euo pipefail
@@ -94,6 +94,9 @@ test-starter | test-example) # the second goes on to examples/kafka, as a projec
 	cp -r examples/kafka/{pom.xml,src} "$project"
 	isolated_java "$project/bin/java"
 	mvn --batch-mode --quiet --file "$project/pom.xml" test "$test_jvm" -Djvm="$project/bin/java"
+	;;
+bench) # with the optimizing compiler, as in a service
+	maven test -Dtest=LargeCost
 	;;
 lint)
 	if ! formatter --dry-run --set-exit-if-changed; then

@@ -2,12 +2,9 @@ package io.github.hapaxkv;
 
 import java.math.BigDecimal;
 import java.math.BigInteger;
-import java.math.MathContext;
-import java.math.RoundingMode;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
-import java.util.StringJoiner;
 import java.util.TreeMap;
 import java.util.UUID;
 
@@ -18,10 +15,17 @@ final class CanonicalJson {
   private static final int MAX_DEPTH = 128;
   private static final int MAX_EXPONENT = 1000;
 
+  /** A double holds each decimal of this many digits, unless the exponent is extreme. */
+  private static final int SAFE_DIGITS = 15;
+
+  private static final int SAFE_EXPONENT = 290;
+
   private CanonicalJson() {}
 
   static String of(Object value) {
-    return write(value, 0);
+    var out = new StringBuilder();
+    write(out, value, 0);
+    return out.toString();
   }
 
   /** Returns the string that stands for a UUID or an enum, and any other value as it is. */
@@ -32,69 +36,89 @@ final class CanonicalJson {
     return value instanceof UUID ? value.toString() : value;
   }
 
-  private static String write(Object value, int depth) {
+  private static void write(StringBuilder out, Object value, int depth) {
     if (depth > MAX_DEPTH) {
       throw refusal("a cycle, or more than " + MAX_DEPTH + " levels");
     }
     if (value == null || value instanceof Boolean) {
-      return String.valueOf(value);
+      out.append(value);
+    } else if (asText(value) instanceof String text) {
+      quote(out, text);
+    } else if (value instanceof Long
+        || value instanceof Integer
+        || value instanceof Short
+        || value instanceof Byte) {
+      out.append(((Number) value).longValue());
+    } else if (value instanceof Number number) {
+      out.append(decimal(number));
+    } else if (value instanceof List<?> list) {
+      writeList(out, list, depth);
+    } else if (value instanceof Map<?, ?> map) {
+      writeMap(out, map, depth);
+    } else {
+      throw refusal("a " + value.getClass().getTypeName());
     }
-    if (asText(value) instanceof String text) {
-      return quote(text);
-    }
-    if (value instanceof Number number) {
-      return number(number);
-    }
-    if (value instanceof List<?> list) {
-      var items = new StringJoiner(",", "[", "]");
-      list.forEach(item -> items.add(write(item, depth + 1)));
-      return items.toString();
-    }
-    if (value instanceof Map<?, ?> map) {
-      if (!map.keySet().stream().allMatch(String.class::isInstance)) {
-        throw refusal("a map whose keys are not strings");
-      }
-      var members = new StringJoiner(",", "{", "}");
-      new TreeMap<Object, Object>(map)
-          .forEach(
-              (name, item) -> members.add(quote((String) name) + ":" + write(item, depth + 1)));
-      return members.toString();
-    }
-    throw refusal("a " + value.getClass().getTypeName());
   }
 
-  private static String quote(String text) {
-    var out = new StringBuilder("\"");
+  private static void writeList(StringBuilder out, List<?> list, int depth) {
+    int start = out.append('[').length();
+    // Unlike an iterator, forEach holds the lock of a synchronized list.
+    list.forEach(item -> write(separated(out, start), item, depth + 1));
+    out.append(']');
+  }
+
+  private static void writeMap(StringBuilder out, Map<?, ?> map, int depth) {
+    var sorted = new TreeMap<String, Object>();
+    map.forEach(
+        (key, item) -> {
+          if (!(key instanceof String name)) {
+            throw refusal("a map whose keys are not strings");
+          }
+          sorted.put(name, item);
+        });
+    int start = out.append('{').length();
+    for (Map.Entry<String, Object> member : sorted.entrySet()) {
+      quote(separated(out, start), member.getKey());
+      write(out.append(':'), member.getValue(), depth + 1);
+    }
+    out.append('}');
+  }
+
+  private static StringBuilder separated(StringBuilder out, int start) {
+    return out.length() > start ? out.append(',') : out;
+  }
+
+  private static void quote(StringBuilder out, String text) {
+    out.append('"');
+    int copied = 0;
     for (int i = 0; i < text.length(); i++) {
       char c = text.charAt(i);
-      int escape = "\"\\\b\f\n\r\t".indexOf(c);
-      if (escape >= 0) {
-        out.append('\\').append("\"\\bfnrt".charAt(escape));
-      } else if (c < ' ') {
-        out.append("\\u").append(HexFormat.of().toHexDigits(c));
-      } else {
-        out.append(c);
+      if (c < ' ' || c == '"' || c == '\\') {
+        // The method that appends a range copies each character alone.
+        out.append(text.substring(copied, i)).append('\\');
+        int escape = "\"\\\b\f\n\r\t".indexOf(c);
+        if (escape >= 0) {
+          out.append("\"\\bfnrt".charAt(escape));
+        } else {
+          out.append('u').append(HexFormat.of().toHexDigits(c));
+        }
+        copied = i + 1;
       }
     }
-    return out.append('"').toString();
+    out.append(text.substring(copied)).append('"');
   }
 
-  private static String number(Number number) {
-    if (number instanceof Long
-        || number instanceof Integer
-        || number instanceof Short
-        || number instanceof Byte) {
-      return number.toString();
-    }
-    double nearest = number.doubleValue();
-    if (number instanceof Double && Double.isFinite(nearest)) {
-      return likeJavaScript(shortest(nearest));
+  private static String decimal(Number number) {
+    if (number instanceof Double value && Double.isFinite(value)) {
+      return likeJavaScript(ShortestDecimal.of(value));
     }
     if (!(number instanceof BigDecimal || number instanceof BigInteger)) {
       throw refusal("the " + number.getClass().getSimpleName() + " " + number);
     }
-    BigDecimal exact = new BigDecimal(number.toString()).stripTrailingZeros();
-    if (Double.isFinite(nearest) && shortest(nearest).compareTo(exact) == 0) {
+    BigDecimal exact =
+        (number instanceof BigInteger whole ? new BigDecimal(whole) : (BigDecimal) number)
+            .stripTrailingZeros();
+    if (isHeldByDouble(exact)) {
       return likeJavaScript(exact);
     }
     if (Math.abs((long) exact.scale()) > MAX_EXPONENT) {
@@ -105,22 +129,12 @@ final class CanonicalJson {
         : exact.unscaledValue() + "e-" + exact.scale();
   }
 
-  /**
-   * Returns the fewest digits that identify a double. Before Java 19, Double.toString can give
-   * more.
-   */
-  private static BigDecimal shortest(double value) {
-    var exact = new BigDecimal(value);
-    for (int digits = 1; ; digits++) {
-      // Doubles are further apart above a power of two, so rounding up can fit where the nearest
-      // does not.
-      for (RoundingMode mode : List.of(RoundingMode.HALF_EVEN, RoundingMode.UP)) {
-        BigDecimal rounded = exact.round(new MathContext(digits, mode));
-        if (rounded.doubleValue() == value) {
-          return rounded.stripTrailingZeros();
-        }
-      }
+  private static boolean isHeldByDouble(BigDecimal number) {
+    if (number.precision() <= SAFE_DIGITS && Math.abs((long) number.scale()) <= SAFE_EXPONENT) {
+      return true;
     }
+    double nearest = number.doubleValue();
+    return Double.isFinite(nearest) && ShortestDecimal.of(nearest).compareTo(number) == 0;
   }
 
   private static String likeJavaScript(BigDecimal number) {

@@ -44,11 +44,29 @@ final class Wire {
    * one.
    */
   static String requireUnicode(String name, String text) {
-    if (!requireNonNull(text, name).equals(text(bytes(text)))) {
+    if (loneSurrogateAt(requireNonNull(text, name), 0) >= 0) {
       throw new IllegalArgumentException(
           "The " + name + " has half of a surrogate pair. Do not cut text within a character");
     }
     return text;
+  }
+
+  /** Returns the index of the next half of a surrogate pair that lacks its other half, or -1. */
+  static int loneSurrogateAt(String text, int from) {
+    for (int i = from; i < text.length(); i++) {
+      if (Character.isSurrogate(text.charAt(i)) && isLone(text, i)) {
+        return i;
+      }
+    }
+    return -1;
+  }
+
+  private static boolean isLone(String text, int at) {
+    int point =
+        Character.isHighSurrogate(text.charAt(at))
+            ? text.codePointAt(at)
+            : text.codePointBefore(at + 1);
+    return Character.isBmpCodePoint(point);
   }
 
   /** Shortens a text between two characters. */
