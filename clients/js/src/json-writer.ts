@@ -75,15 +75,25 @@ export class JsonWriter {
     this.#size += this.#reserve(3 * json.length).write(json, this.#size);
   }
 
-  /** Writes text in quotes, if it is ASCII and needs no escape. Returns whether it did. */
+  /** Writes text in quotes, unless it needs an escape or has a surrogate. Returns whether it did. */
   #copyUnescaped(text: string): boolean {
-    const buffer = this.#reserve(text.length + 2);
+    const buffer = this.#reserve(3 * text.length + 2);
     let at = this.#size;
     buffer[at++] = quote;
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i);
-      if (code < 0x20 || code > 0x7f || code === quote || code === backslash) return false;
-      buffer[at++] = code;
+      if (code < 0x80) {
+        if (code < 0x20 || code === quote || code === backslash) return false;
+        buffer[at++] = code;
+      } else if (code < 0x800) {
+        buffer[at++] = 0xc0 | (code >> 6);
+        buffer[at++] = 0x80 | (code & 0x3f);
+      } else {
+        if (code >= 0xd800 && code <= 0xdfff) return false;
+        buffer[at++] = 0xe0 | (code >> 12);
+        buffer[at++] = 0x80 | ((code >> 6) & 0x3f);
+        buffer[at++] = 0x80 | (code & 0x3f);
+      }
     }
     buffer[at++] = quote;
     this.#size = at;

@@ -25,7 +25,7 @@ export function parseJSON(bytes: Uint8Array): unknown {
   return marked ? withBigints(JSON.parse(marked + text.slice(copied)), mark) : value;
 }
 
-/** If JavaScript writes the value as this text, nothing was rounded. That test costs a third of one for each number. */
+/** If JavaScript writes the value as this text, nothing was lost. That is cheaper than a test of each long number. */
 function isWrittenAs(value: unknown, text: string): boolean {
   try {
     return JSON.stringify(value) === text;
@@ -48,7 +48,9 @@ function withBigints(value: unknown, mark: string): unknown {
 export function canonicalDocument(bytes: Uint8Array): Buffer | undefined {
   try {
     const sent = utf8.decode(bytes);
-    const form = canonical(JSON.parse(sent));
+    const value: unknown = JSON.parse(sent);
+    const form = canonical(value);
+    if (isWrittenAs(value, sent)) return form;
     let lostDigits = false;
     const names = scan(sent, (number) => (lostDigits ||= isRounded(number)));
     return lostDigits || names !== scan(form.toString('latin1')) ? undefined : form;
@@ -100,8 +102,11 @@ function endOfString(json: string, start: number): number {
   }
 }
 
-/** A computed double has up to 17 digits too, but mostly it is spelled as JavaScript spells it. */
+/** JavaScript writes at most 17 digits, so most long ids need no arithmetic. */
+const eighteenDigits = /^-?[1-9]\d{16,}[1-9]$/;
+
 function isRounded(number: string): boolean {
+  if (eighteenDigits.test(number)) return true;
   const nearest = JSON.stringify(Number(number));
   return nearest !== number && decimal(number) !== decimal(nearest);
 }

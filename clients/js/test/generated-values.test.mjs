@@ -34,7 +34,7 @@ let state = seed;
 const below = (n) => (state = (state * 48271) % 2147483647) % n;
 const pick = (...choices) => choices[below(choices.length)];
 const digits = (length) => Array.from({ length }, (_, at) => (at ? below(10) : 1 + below(9))).join('');
-const someDigits = () => digits(pick(1, 2, 7, 8, 14, 15, 16, 17, 19, 25));
+const someDigits = () => digits(pick(1, 2, 7, 8, 14, 15, 16, 17, 18, 19, 25));
 const space = () => pick('', '', '', ' ', '\n\t', '\r');
 
 const number = () =>
@@ -68,6 +68,9 @@ function json(depth = 0) {
   return space() + pick(number, text, text, other, ...(depth < 3 ? [list, list, object, object] : []))() + space();
 }
 
+/** As JavaScript would write it, but for its numbers and repeated names. */
+const compact = () => json().replace(/\s/g, '');
+
 function attempt(step) {
   try {
     return step();
@@ -87,7 +90,7 @@ function observe({ decodeValue, encodeValue, runFingerprint, canonicalDocument }
 
 test('generated values', () => {
   for (let n = 0; n < count; n++) {
-    const document = below(20) ? json() : json().slice(0, -1);
+    const document = below(20) ? pick(json, json, compact)() : json().slice(0, -1);
     const bytes = Buffer.from(document);
     for (const release of [released, last])
       assert.deepEqual(observe(current, bytes), observe(release, bytes), `HAPAX_SEED=${seed}: ${document}`);
@@ -101,10 +104,8 @@ test('1e400 is text only beside 16 digits, as in v0.7', () => {
   }
 });
 
-const word = () =>
-  below(60)
-    ? pick('a', 'b', 'B', '', '10', '9', '__proto__', 'é', '😀', '\uffff', '"', '\\', '\n', '\x1f', '\x7f', '\x80', ' ')
-    : pick('\ud800', '\udc00a');
+const characters = [...'aB \0\n\x1f"\\\x7f\x80é\u07ff\u0800注\ud7ff\ue000\uffff😀'];
+const word = () => (below(60) ? pick('', '10', '9', '__proto__', ...characters) : pick('\ud800', '\udfff'));
 const words = () => word().repeat(pick(1, 1, 1, 2, 64, 65, below(30) ? 3 : 9000)) + pick('', word());
 
 const odd = () =>
