@@ -5,8 +5,8 @@ import java.math.BigInteger;
 
 /**
  * Finds the fewest digits that identify a double, and of those the nearest, as JavaScript does.
- * Before Java 19, Double.toString can give more. Trying each length with BigDecimal took 50 times
- * as long.
+ * Before Java 19, Double.toString can give more. Trying each length with BigDecimal took over ten
+ * times as long.
  */
 final class ShortestDecimal {
   private static final int FRACTION_BITS = 52;

@@ -24,7 +24,7 @@ import redis.clients.jedis.params.SetParams;
  */
 final class LargeCost {
   private static final int INPUT_BYTES = 100_000;
-  private static final int WARM_UP_TURNS = 8;
+  private static final int WARM_UP_TURNS = 4;
   private static final int TURNS = 7;
   private static final long TURN_NANOS = 25_000_000;
   private static final Object SMALL = Map.of("cents", 500);
@@ -41,27 +41,40 @@ final class LargeCost {
     measureOn(Server.shared().port);
   }
 
+  /** The first pass lets the optimizing compiler catch up. */
   static void measureOn(int port) throws Exception {
+    rowsOn(port);
+    rowsOn(port).forEach(System.out::println);
+  }
+
+  private static List<String> rowsOn(int port) throws Exception {
+    List<String> rows = new ArrayList<>();
     Map<String, Object> inputs = inputs();
     try (var jedis = RedisClient.create(Kit.HOST, port);
         Hapax hapax = Kit.patient(JedisStore.of(jedis))) {
       for (var input : inputs.entrySet()) {
         Object given = input.getValue();
-        compare("a fingerprint of " + input.getKey(), () -> sha256(given), () -> Fingerprint.of(given));
+        String row = "a fingerprint of " + input.getKey();
+        rows.add(compare(row, () -> sha256(given), () -> Fingerprint.of(given)));
       }
       var sides = new Sides(jedis, hapax);
       for (int i = 0; i < 3000; i++) { // The turns are too few calls to compile all of run.
         sides.bare(newKey(), SMALL, "paid", String.class);
         sides.run(newKey(), SMALL, "paid", Kit.DEFAULTS);
       }
-      compare(
-          "an argument of 100 KB",
-          () -> sides.bare(newKey(), inputs.get("maps"), "paid", String.class),
-          () -> sides.run(newKey(), inputs.get("maps"), "paid", Kit.DEFAULTS));
+      rows.add(
+          compare(
+              "an argument of 100 KB",
+              () -> sides.bare(newKey(), inputs.get("maps"), "paid", String.class),
+              () -> sides.run(newKey(), inputs.get("maps"), "paid", Kit.DEFAULTS)));
       Line[] lines = listOf(Line::of).toArray(Line[]::new);
-      sides.compareValue("records", lines, Line[].class, Jackson3Codec.of(JSON, Line[].class));
-      sides.compareValue("a prompt", (String) inputs.get("a prompt"), String.class, Codec.string());
+      rows.addAll(
+          sides.compareValue("records", lines, Line[].class, Jackson3Codec.of(JSON, Line[].class)));
+      rows.addAll(
+          sides.compareValue(
+              "a prompt", (String) inputs.get("a prompt"), String.class, Codec.string()));
     }
+    return rows;
   }
 
   private static Map<String, Object> inputs() {
@@ -108,22 +121,25 @@ final class LargeCost {
       return hapax.run(key, Fingerprint.of(argument), options, op -> value).value();
     }
 
-    <T> void compareValue(String name, T value, Class<T> type, Codec<T> codec) throws Exception {
+    <T> List<String> compareValue(String name, T value, Class<T> type, Codec<T> codec)
+        throws Exception {
       RunOptions<T> options = RunOptions.builder(codec).build();
-      compare(
-          "a new value of " + name,
-          () -> bare(newKey(), SMALL, value, type),
-          () -> run(newKey(), SMALL, value, options));
       String key = newKey();
-      compare(
-          "the replay of " + name,
-          () -> bare(key, SMALL, value, type),
-          () -> run(key, SMALL, value, options));
+      return List.of(
+          compare(
+              "a new value of " + name,
+              () -> bare(newKey(), SMALL, value, type),
+              () -> run(newKey(), SMALL, value, options)),
+          compare(
+              "the replay of " + name,
+              () -> bare(key, SMALL, value, type),
+              () -> run(key, SMALL, value, options)));
     }
   }
 
   /** The two sides take turns, so that a change in the machine's load hits both. */
-  private static void compare(String row, Callable<?> baseline, Callable<?> hapax) throws Exception {
+  private static String compare(String row, Callable<?> baseline, Callable<?> hapax)
+      throws Exception {
     List<Long> cpu = new ArrayList<>();
     List<Double> ratios = new ArrayList<>();
     for (int turn = -WARM_UP_TURNS; turn < TURNS; turn++) {
@@ -134,7 +150,7 @@ final class LargeCost {
         ratios.add(Math.round(100 * micros / baselineMicros) / 100.0);
       }
     }
-    System.out.printf("{\"row\": \"Java, %s\", \"cpu\": %s, \"value\": %s}%n", row, cpu, ratios);
+    return "{\"row\": \"Java, %s\", \"cpu\": %s, \"value\": %s}".formatted(row, cpu, ratios);
   }
 
   private static double microsEach(Callable<?> call) throws Exception {

@@ -173,7 +173,8 @@ class LastReleaseTest {
     for (int left = random.nextInt(6); left > 0; left--) {
       text.append(
           random.nextInt(20) > 0
-              ? pick("a", "B", "é", "\uffff", "😀", "\"", "\\", "\\u", "00e9", "n", "\n", "\037", " ")
+              ? pick(
+                  "a", "B", "é", "\uffff", "😀", "\"", "\\", "\\u", "00e9", "n", "\n", "\037", " ")
               : pick("\ud800", "\udc00"));
     }
     return text.toString();
