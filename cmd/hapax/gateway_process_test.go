@@ -90,7 +90,7 @@ func TestTheGatewayServesProfilesOnlyOnTheirPort(t *testing.T) {
 }
 
 func TestTheEmbeddedStoreGetsFreeFilesSlowly(t *testing.T) {
-	for want, flags := range map[string]map[string][]string{"no": {}, "yes": {"free-files-slowly": {"true"}}} {
+	for want, flags := range map[string]map[string][]string{"yes": {}, "no": {"free-files-slowly": {"false"}}} {
 		dir := testserver.SocketDir(t)
 		stop := startGateway(t, dir, flags)
 		rdb := open.InDir(dir, "").Client().Redis()

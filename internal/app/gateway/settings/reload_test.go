@@ -65,7 +65,7 @@ func TestAReloadNamesWhatNeedsARestart(t *testing.T) {
 	g, err := read(t, routes("pass: true"))
 	require.NoError(t, err)
 	next, err := reread(t, g, "listen: ':1'\nadmin: ':2'\nlog-format: json\nmax-headers: 1KB\nclient-timeout: 1s\nmax-requests: 7\n"+
-		"profile-port: 6060\nfree-files-slowly: true\n"+routes("pass: true"))
+		"profile-port: 6060\nfree-files-slowly: false\n"+routes("pass: true"))
 	require.NoError(t, err)
 	require.Regexp(t, "listen keeps.*admin keeps.*profile-port keeps.*free-files-slowly keeps.*log-format keeps.*max-headers keeps.*client-timeout keeps", next.Warnings)
 	require.Equal(t, []any{g.Listen, g.ClientTimeout, 7}, []any{next.Listen, next.ClientTimeout, next.MaxRequests})
