@@ -7,6 +7,7 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -111,17 +112,18 @@ func TestECMANumbers(t *testing.T) {
 		0x41b3de4355555555: "333333333.3333333", 0x41b3de4355555556: "333333333.3333334", 0x41b3de4355555557: "333333333.33333343",
 		0xbecbf647612f3696: "-0.0000033333333333333333", 0x43143ff3c1cb0959: "1424953923781206.2",
 	} {
-		assert.Equal(t, want, ecmaNumber(math.Float64frombits(bits)))
+		got, _ := CanonicalJSON(strconv.AppendFloat(nil, math.Float64frombits(bits), 'e', -1, 64))
+		assert.Equal(t, want, string(got))
 	}
 }
 
-// The canonical form has the same meaning as the input. Its own canonical form is the same
-// text.
+// The canonical form is that of v0.14, and has the same meaning as the input. Its own canonical form is the same text.
 func FuzzCanonicalJSON(f *testing.F) {
 	for _, s := range []string{`{"b":[1,2.50,-0],"a":"\u00e9\n"}`, `[1e21,1e-7]`, `"\ud83d\ude00"`, `{"a":1,"a":2}`, "123456789012345678"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
+		compareWithReference(t, text)
 		canonical, ok := CanonicalJSON(text)
 		if !ok {
 			return

@@ -13,15 +13,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
-// parsedNumber is the definition of canonicalNumber, from which stored fingerprints come.
-func parsedNumber(token string) string {
-	f, err := strconv.ParseFloat(token, 64)
-	if err != nil || decimalOf(token) != decimalOf(ecmaNumber(f)) {
-		return ""
-	}
-	return ecmaNumber(f)
-}
-
 func TestNumbersAtTheEndsOfTheRangeKeepTheirForm(t *testing.T) {
 	tokens := []string{
 		"5e-324", "-5E-324", "4e-324", "2e-324", "3e-324", "9e-325", "1e-323", "4.9406564584124654e-324", "0.5e-323", "0e-400",
@@ -31,19 +22,24 @@ func TestNumbersAtTheEndsOfTheRangeKeepTheirForm(t *testing.T) {
 		"0." + strings.Repeat("0", 323) + "5", "1" + strings.Repeat("0", 308),
 	}
 	random := rand.New(rand.NewPCG(testsize.Seed(t), 0))
+	shortest := func(f float64) string { return strconv.FormatFloat(f, 'e', -1, 64) }
 	for range testsize.Of(5_000, 500_000) {
 		tiny := math.Float64frombits(random.Uint64() >> (10 + random.IntN(54)))
 		huge := math.Float64frombits(math.Float64bits(math.MaxFloat64) - random.Uint64()>>(10+random.IntN(54)))
 		digits := 1 + random.Uint64()>>random.IntN(64)
-		tokens = append(tokens, ecmaNumber(tiny), ecmaNumber(-tiny), ecmaNumber(huge),
+		tokens = append(tokens, shortest(tiny), shortest(-tiny), shortest(huge),
 			fmt.Sprint(digits, "e-", 305+random.IntN(40)), fmt.Sprint(digits, "e", 288+random.IntN(25)))
 	}
 	for _, token := range tokens {
-		got, ok := canonicalNumber(token)
-		if !ok {
-			got = ""
-		}
-		require.Equal(t, parsedNumber(token), got, token)
+		compareWithReference(t, []byte(token))
+	}
+}
+
+// ParseFloat allocates nothing while it is slow, so the test of linear fingerprints cannot see this cost.
+func TestShortNumbersAtTheEndsOfTheRangeAreNotParsed(t *testing.T) {
+	for _, token := range []string{"5e-324", "1e-325", "1e-310", "4.9406564584124654e-324", "2.2250738585072011e-308", "2e308", "1.7976931348623159e308", "1e309"} {
+		n := numberOf([]byte(token))
+		require.NotEqual(t, byParsing, testFor(n.decimal(nil), len(token)), token)
 	}
 }
 
@@ -58,6 +54,6 @@ func TestAnExactNumberDoesNotGrow(t *testing.T) {
 		require.True(t, ok, token)
 		require.Equal(t, want, string(got), token)
 	}
-	inRun, _ := exactNumber("1e999")
-	require.Equal(t, "1"+zeros(999), inRun, "the other languages write a bigint so")
+	inRun, _ := canonicalJSON([]byte("1e999"), exactNumbers)
+	require.Equal(t, "1"+zeros(999), string(inRun), "the other languages write a bigint so")
 }

@@ -185,7 +185,7 @@ func withoutPanic(write func() ([]byte, error)) (text []byte, err error) {
 	if text, err = write(); err != nil {
 		return nil, err
 	}
-	if canonical, ok := canonicalJSON(text, exactNumber); ok {
+	if canonical, ok := canonicalJSON(text, exactNumbers); ok {
 		return canonical, nil
 	}
 	return text, nil

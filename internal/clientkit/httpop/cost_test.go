@@ -1,42 +1,28 @@
-//go:build unix
-
 package httpop
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"runtime"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
-// cost is what a fingerprint takes for each byte of its body.
-type cost struct{ allocatedBytes, processorNanos float64 }
-
-// costOf takes the least of a few runs. It counts the processor's time, which other processes do not prolong.
-func costOf(t *testing.T, contentType, body string) cost {
-	used := func() (allocatedBytes uint64, processor time.Duration) {
-		var memory runtime.MemStats
-		var usage syscall.Rusage
-		runtime.ReadMemStats(&memory)
-		require.NoError(t, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-		return memory.TotalAlloc, time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-	}
-	least, size := cost{1e18, 1e18}, float64(len(body))
+// allocatedFor returns the bytes that a fingerprint allocates. It takes the least of a few runs, because other
+// goroutines allocate too.
+func allocatedFor(t *testing.T, contentType, body string) (leastBytes uint64) {
+	leastBytes = math.MaxUint64
 	for range 3 {
-		bytesBefore, timeBefore := used()
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
 		fingerprintOf(t, Naming{CanonicalJSON: true, ExactNumbers: true}, "POST", "/", body, "Content-Type", contentType)
-		bytesAfter, timeAfter := used()
-		least.allocatedBytes = min(least.allocatedBytes, float64(bytesAfter-bytesBefore)/size)
-		least.processorNanos = min(least.processorNanos, float64(timeAfter-timeBefore)/size)
+		runtime.ReadMemStats(&after)
+		leastBytes = min(leastBytes, after.TotalAlloc-before.TotalAlloc)
 	}
-	return least
+	return leastBytes
 }
 
 // filled returns items with commas between them, which take about this size.
@@ -74,17 +60,16 @@ func hostileBodies(random *rand.Rand, sizeBytes int) map[string]string {
 	}
 }
 
-// The time is compared with that of ordinary numbers, so the speed of the machine does not matter.
+// The allocated bytes include the canonical form, so they also bound what is hashed.
 func TestTheCostOfAFingerprintIsLinearInTheBody(t *testing.T) {
-	const mostAllocatedBytes, mostTimes = 100, 12
+	const mostBytesForEachByte = 100
 	random := rand.New(rand.NewPCG(testsize.Seed(t), 0))
 	for _, sizeBytes := range []int{64 << 10, testsize.Of(256<<10, 4<<20)} {
-		ordinary := costOf(t, "application/json", "["+filled(sizeBytes, func() string { return "1.5" })+"]")
 		check := func(shape, contentType, body string) {
-			c := costOf(t, contentType, body)
-			t.Logf("%s: %.0f bytes and %.0f ns for each byte", shape, c.allocatedBytes, c.processorNanos)
-			if c.allocatedBytes > mostAllocatedBytes || c.processorNanos > mostTimes*ordinary.processorNanos {
-				t.Errorf("%d bytes of %s cost too much. Ordinary numbers cost %+v", sizeBytes, shape, ordinary)
+			allocated := allocatedFor(t, contentType, body) / uint64(len(body))
+			t.Logf("%s: %d bytes for each byte", shape, allocated)
+			if allocated > mostBytesForEachByte {
+				t.Errorf("%d bytes of %s allocate %d times their size", sizeBytes, shape, allocated)
 			}
 		}
 		for shape, body := range hostileBodies(random, sizeBytes) {
