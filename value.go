@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/jsonscan"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
@@ -32,7 +33,7 @@ func (r Result) Decode(to any) error {
 const ownJSON = "For a protobuf message, return the result of protojson.Marshal as a json.RawMessage"
 
 func decodeExactly(text []byte, to any) error {
-	if !hasLongNumber(text) || !json.Valid(text) {
+	if !hasLongNumber(text) || !jsonscan.Valid(text) {
 		return json.Unmarshal(text, to)
 	}
 	d := json.NewDecoder(bytes.NewReader(text))

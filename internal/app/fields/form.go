@@ -2,7 +2,6 @@ package fields
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"mime"
@@ -10,6 +9,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/jsonscan"
 )
 
 const (
@@ -53,7 +54,7 @@ func clientForm(h http.Header, body []byte, reading Reading) (form, error) {
 		return form{}, errCompressed
 	case kind == multipartType:
 		return splitParts(h, string(body), reading)
-	case json.Valid(body): // curl calls any body a form
+	case jsonscan.Valid(body): // curl calls any body a form
 		return form{}, ErrMissing
 	case kind == pairsType, kind == "": // Rack takes a body without a type for a form
 		return parsePairs(string(body))

@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"github.com/hapaxkv/hapax/internal/app/jsonfield"
+	"github.com/hapaxkv/hapax/internal/clientkit/jsonscan"
 )
 
 // Reading says how much a Request tolerates. Ids and fingerprints are stored, so a request is first read strictly, and
@@ -71,7 +72,7 @@ func OfWebhook(r *http.Request, body []byte, signed bool, reading Reading) *Requ
 }
 
 func validJSON(text []byte) json.RawMessage {
-	if !json.Valid(text) {
+	if !jsonscan.Valid(text) {
 		return nil
 	}
 	return text

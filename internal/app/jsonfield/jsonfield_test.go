@@ -52,7 +52,7 @@ func FuzzMembers(f *testing.F) {
 		}
 		got := map[string]json.RawMessage{}
 		for _, m := range eachMember([]byte(text)) {
-			got[m.name] = m.value
+			got[string(m.name)] = m.value
 		}
 		require.Equal(t, want, got)
 	})

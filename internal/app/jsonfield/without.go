@@ -1,6 +1,7 @@
 package jsonfield
 
 import (
+	"bytes"
 	"encoding/json"
 	"strconv"
 	"strings"
@@ -38,16 +39,16 @@ func Without(text json.RawMessage, path string) json.RawMessage {
 // isNamed reports whether a step of a path names the member with this index.
 func (m member) isNamed(step string, index int) bool {
 	if !m.inArray {
-		return step == m.name
+		return step == string(m.name)
 	}
 	var digits [20]byte
 	return step == "*" || step == string(strconv.AppendInt(digits[:0], int64(index), 10))
 }
 
 // cutStep splits off the start of path that has as many dots as name.
-func cutStep(path, name string) (step, rest string, last bool) {
+func cutStep(path string, name []byte) (step, rest string, last bool) {
 	end := 0
-	for range strings.Count(name, ".") + 1 {
+	for range bytes.Count(name, []byte(".")) + 1 {
 		dot := strings.IndexByte(path[end:], '.')
 		if dot < 0 {
 			return path, "", true
