@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -38,13 +39,17 @@ func decoded(p string) (plain string, whole bool) {
 	return strings.ToLower(strings.ToUpper(p)), !escaped()
 }
 
-// CouldReach reports whether a service could take a path for looseRoot, which is a result of Loose, or for a path below it.
-func CouldReach(escapedPath, looseRoot string) bool {
+// CouldReach reports whether a service could take a path for one of looseRoots, which are results of Loose, or for a
+// path below one.
+func CouldReach(escapedPath string, looseRoots []string) bool {
+	if len(looseRoots) == 0 {
+		return false
+	}
 	if loose, ok := Loose(escapedPath); ok {
-		return below(loose, looseRoot, "/?#") || hasFormat(loose, looseRoot)
+		return slices.ContainsFunc(looseRoots, func(root string) bool { return below(loose, root, "/?#") || hasFormat(loose, root) })
 	}
 	plain, whole := decoded(escapedPath)
-	return !whole || strings.Contains(plain, path.Base(looseRoot))
+	return !whole || slices.ContainsFunc(looseRoots, func(root string) bool { return strings.Contains(plain, path.Base(root)) })
 }
 
 // below reports whether p is root, or continues it with one of the separators.
