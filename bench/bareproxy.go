@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,9 @@ import (
 // and that of Redis if the proxy should store its responses.
 const bareProxyWord = "bare-proxy"
 
+// hashingWord, in place of the address of Redis, makes the proxy compute the SHA-256 of each request's body.
+const hashingWord = "sha256"
+
 func becomeBareProxyIfAsked() {
 	if len(os.Args) < 4 || os.Args[1] != bareProxyWord {
 		return
@@ -28,11 +32,27 @@ func becomeBareProxyIfAsked() {
 	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: 100} // with the default of 2, it would mostly connect
 	proxy.BufferPool = &copyBuffers{}
 	handler := http.Handler(proxy)
-	if len(os.Args) > 4 {
+	if len(os.Args) > 4 && os.Args[4] == hashingWord {
+		handler = withHash(proxy)
+	} else if len(os.Args) > 4 {
 		handler = withTwoSets(proxy, redis.NewClient(&redis.Options{Addr: os.Args[4], PoolSize: 100}))
 	}
 	fmt.Fprintln(os.Stderr, http.ListenAndServe(os.Args[2], handler))
 	os.Exit(1)
+}
+
+// withHash is the least that a proxy can do to compare requests: it reads the body, and hashes it before it sends it on.
+func withHash(proxy *httputil.ReverseProxy) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body := make([]byte, max(r.ContentLength, 0))
+		if _, err := io.ReadFull(r.Body, body); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		w.Header().Set("Body-Digest", fmt.Sprintf("%x", sha256.Sum256(body)))
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		proxy.ServeHTTP(w, r)
+	})
 }
 
 // withTwoSets is the least that a proxy can do to protect new requests: it claims the key, and stores the response's

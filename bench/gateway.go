@@ -231,14 +231,19 @@ func startProxyIn(dir string, line ...string) (p *process, err error) {
 func (l httpLoad) drive(p *process, db *postgres, sent *atomic.Uint64, duration time.Duration) (figures, error) {
 	return measureHTTP(p, db, func() ([]time.Duration, error) {
 		end := time.Now().Add(duration)
-		waits, errs := make([][]time.Duration, l.clients), make([]error, l.clients)
-		var clients sync.WaitGroup
-		for i := range l.clients {
-			clients.Go(func() { waits[i], errs[i] = l.client(p.addr(), i, sent, end) })
-		}
-		clients.Wait()
-		return slices.Concat(waits...), errors.Join(errs...)
+		return runHTTPClients(l.clients, func(id int) ([]time.Duration, error) { return l.client(p.addr(), id, sent, end) })
 	})
+}
+
+// runHTTPClients runs so many clients at once, and returns the latencies of all.
+func runHTTPClients(clients int, client func(id int) ([]time.Duration, error)) ([]time.Duration, error) {
+	waits, errs := make([][]time.Duration, clients), make([]error, clients)
+	var running sync.WaitGroup
+	for i := range clients {
+		running.Go(func() { waits[i], errs[i] = client(i) })
+	}
+	running.Wait()
+	return slices.Concat(waits...), errors.Join(errs...)
 }
 
 // measureHTTP runs a load that returns the latency of each request. The CPU is that of the proxy and of db, which may be nil.
@@ -289,14 +294,22 @@ func (l httpLoad) client(addr string, id int, sent *atomic.Uint64, end time.Time
 		}
 		fmt.Fprintf(c, "%s /payments HTTP/1.1\r\nHost: localhost\r\nX-Account: a%d\r\n%s: %d-%d\r\n"+
 			"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", l.method, caller, keyHeader, id, key, len(body), body)
-		res, err := http.ReadResponse(r, nil)
-		if err != nil {
+		if err := readAnswer(r); err != nil {
 			return nil, err
-		}
-		if n, err := io.Copy(io.Discard, res.Body); err != nil || res.StatusCode != http.StatusOK || n != 1<<10 {
-			return nil, fmt.Errorf("status %d with %d bytes, %v", res.StatusCode, n, err)
 		}
 		waits = append(waits, time.Since(began))
 	}
 	return waits, nil
+}
+
+// readAnswer reads one response, which must be that of newService.
+func readAnswer(r *bufio.Reader) error {
+	res, err := http.ReadResponse(r, nil)
+	if err != nil {
+		return err
+	}
+	if n, err := io.Copy(io.Discard, res.Body); err != nil || res.StatusCode != http.StatusOK || n != 1<<10 {
+		return fmt.Errorf("status %d with %d bytes, %v", res.StatusCode, n, err)
+	}
+	return nil
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// One test has both groups, because they need the same program.
+// One test has these groups, because they need the same program.
 func TestGatewayRows(t *testing.T) {
 	t.Parallel()
 	r := tiny(t, groupGateway)
@@ -13,6 +13,7 @@ func TestGatewayRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run(groupInbox, testInboxRows)
+	t.Run(groupWide, testWideGatewayRows)
 	if err := r.runAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -27,6 +28,23 @@ func TestGatewayRows(t *testing.T) {
 	for i, row := range rows {
 		if min(row.Metrics[metricKept].Median, row.Metrics[metricAllocations].Median) <= 0 && (!httpLoads[i].onPostgres || postgresBin() != "") {
 			t.Errorf("%s has no ratio, or no allocations", row.Name)
+		}
+	}
+}
+
+func testWideGatewayRows(t *testing.T) {
+	r := tiny(t, groupWide+": gateway")
+	r.seconds = 0.005
+	if err := r.runAll(); err != nil {
+		t.Fatal(err)
+	}
+	rows := r.report.Groups[0].Rows
+	if len(rows) != len(wideRequests) {
+		t.Fatalf("%+v", rows)
+	}
+	for _, row := range rows {
+		if min(row.Metrics[metricCPU].Median, row.Metrics[metricValue].Median) <= 0 {
+			t.Errorf("%s has no CPU, or no ratio", row.Name)
 		}
 	}
 }
