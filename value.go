@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
+	"strings"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/jsonscan"
@@ -96,16 +97,18 @@ func convertNumbers(v reflect.Value, seen map[any]bool) {
 
 func numberOf(text string) any {
 	const maxExact = 1 << 53
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && (n > maxExact || n < -maxExact) {
-		return n
-	}
-	if n, err := strconv.ParseUint(text, 10, 64); err == nil && n > maxExact {
-		return n
+	if !strings.Contains(text, ".") { // an error of these parsers costs more than the rest
+		if n, err := strconv.ParseInt(text, 10, 64); err == nil && (n > maxExact || n < -maxExact) {
+			return n
+		}
+		if n, err := strconv.ParseUint(text, 10, 64); err == nil && n > maxExact {
+			return n
+		}
 	}
 	if _, fits := digest.CanonicalJSON([]byte(text)); !fits {
 		return json.Number(text)
 	}
-	f, _ := strconv.ParseFloat(text, 64) // CanonicalJSON has parsed it
+	f, _ := strconv.ParseFloat(text, 64) // CanonicalJSON has checked it
 	return f
 }
 

@@ -41,6 +41,7 @@ func ReadingsMayDiffer(r *http.Request, body []byte) bool {
 const byteOrderMark = "\ufeff"
 
 // Request reads the fields of one request. It parses the body at most once as JSON, and once as a form.
+// Only one goroutine may use it.
 type Request struct {
 	request  *http.Request
 	body     []byte
@@ -48,6 +49,7 @@ type Request struct {
 	allJSON  bool                   // see Lenient
 	json     func() json.RawMessage // nil if the body is no valid JSON
 	form     func() (form, error)   // ErrMissing if the body is no form
+	searcher jsonfield.Searcher
 }
 
 func newRequest(r *http.Request, body []byte, allJSON bool, parseForm func() (form, error)) *Request {
@@ -83,11 +85,11 @@ func (q *Request) search(text json.RawMessage, path string) jsonfield.Found {
 	if text == nil {
 		return jsonfield.Found{}
 	}
-	rules := jsonfield.Rules{MaxMembers: jsonfield.MaxMembers, ExactIndex: q.isClient}
+	q.searcher.Rules = jsonfield.Rules{MaxMembers: jsonfield.MaxMembers, ExactIndex: q.isClient}
 	if q.allJSON {
-		rules.MaxMembers = math.MaxInt
+		q.searcher.MaxMembers = math.MaxInt
 	}
-	return jsonfield.Search(text, path, rules)
+	return q.searcher.Search(text, path)
 }
 
 // Values returns what the request has in a header, its JSON, its form or its query. JSON gives one text or none.

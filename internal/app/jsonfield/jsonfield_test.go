@@ -2,10 +2,15 @@ package jsonfield
 
 import (
 	"encoding/json"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testjson"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 func TestFind(t *testing.T) {
@@ -42,18 +47,42 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// The members that the scanner finds are those that encoding/json finds.
-func FuzzMembers(f *testing.F) {
-	f.Add(` { "a\"" : [1, {"b":"}\\"} ] ,"\u0063":-1e3,"":null}`)
-	f.Fuzz(func(t *testing.T, text string) {
-		var want map[string]json.RawMessage
-		if json.Unmarshal([]byte(text), &want) != nil || want == nil {
-			return
+func TestASearcherFindsTheSameAgain(t *testing.T) {
+	long := `"` + strings.Repeat("x", longBytes) + `"`
+	text := []byte(`{"a":{"long":` + long + `,"id":1},"b":[[` + long + `],2],"id":3}`)
+	s := Searcher{Rules: Rules{MaxMembers: MaxMembers}}
+	for range 2 {
+		for path, want := range map[string]string{"id": "3", "a.id": "1", "a.long": long, "b.1": "2", "b.0.0": long} {
+			require.Equal(t, []json.RawMessage{json.RawMessage(want)}, s.Search(text, path).Values, path)
 		}
+	}
+	require.Len(t, s.long, 5, "a, b, its first element, and both strings")
+}
+
+// checkMembers requires that the scanner finds the members that encoding/json finds.
+func checkMembers(t *testing.T, text []byte) {
+	var wantFields map[string]json.RawMessage
+	if json.Unmarshal(text, &wantFields) == nil && wantFields != nil {
 		got := map[string]json.RawMessage{}
-		for _, m := range eachMember([]byte(text)) {
+		for _, m := range eachMember(text, nil) {
 			got[string(m.name)] = m.value
 		}
-		require.Equal(t, want, got)
-	})
+		require.Equal(t, wantFields, got, "%q", text)
+	}
+	var wantElements []json.RawMessage
+	if json.Unmarshal(text, &wantElements) == nil && wantElements != nil {
+		require.Equal(t, wantElements, slices.AppendSeq([]json.RawMessage{}, Elements(text)), "%q", text)
+	}
+}
+
+func TestMembersAreThoseOfEncodingJSON(t *testing.T) {
+	random := rand.New(rand.NewPCG(testsize.Seed(t), 0))
+	for range testsize.Of(10_000, 1_000_000) {
+		checkMembers(t, testjson.Text(random))
+	}
+}
+
+func FuzzMembers(f *testing.F) {
+	f.Add(` { "a\"" : [1, {"b":"}\\"} ] ,"\u0063":-1e3,"":null}`)
+	f.Fuzz(func(t *testing.T, text string) { checkMembers(t, []byte(text)) })
 }

@@ -11,7 +11,7 @@ import (
 // null, so that the others keep their indexes.
 func Without(text json.RawMessage, path string) json.RawMessage {
 	out, done, kept := make([]byte, 0, len(text)), 0, false
-	for i, m := range eachMember(text) {
+	for i, m := range eachMember(text, nil) {
 		separator := text[done:m.start]
 		if i == 0 {
 			out = append(out, separator...) // it has the opening bracket

@@ -60,6 +60,26 @@ func (in *inspection) at(step func() string, do func()) {
 	in.path = in.path[:len(in.path)-1]
 }
 
+// skips reports whether walk would find nothing in v, because it is a number, a bool or valid text of a predeclared type.
+// Most values are, and their paths and layouts took most of the time of a walk. A trial must count each level.
+func (in *inspection) skips(v reflect.Value) bool {
+	if v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	kind := v.Kind()
+	if in.trial || int(kind) >= len(predeclared) || predeclared[kind] == nil || v.Type() != predeclared[kind] {
+		return false
+	}
+	return kind != reflect.String || utf8.ValidString(v.String())
+}
+
+var predeclared = func() (byKind [reflect.String + 1]reflect.Type) {
+	for _, zero := range []any{false, "", 0, int32(0), int64(0), uint(0), uint32(0), uint64(0), float32(0), 0.0} {
+		byKind[reflect.TypeOf(zero).Kind()] = reflect.TypeOf(zero)
+	}
+	return byKind
+}()
+
 func (in *inspection) walk(v reflect.Value, p position) {
 	switch {
 	case in.err != nil, !v.IsValid():
@@ -119,10 +139,15 @@ func (in *inspection) walkParts(v reflect.Value, l *layout, p position) {
 	case reflect.Slice, reflect.Array:
 		p.addressable = p.addressable || v.Kind() == reflect.Slice
 		for i := 0; i < v.Len() && v.Type().Elem() != reflect.TypeFor[byte](); i++ {
-			in.at(func() string { return strconv.Itoa(i) }, func() { in.walk(v.Index(i), p) })
+			if item := v.Index(i); !in.skips(item) {
+				in.at(func() string { return strconv.Itoa(i) }, func() { in.walk(item, p) })
+			}
 		}
 	case reflect.Map:
 		for key, item := range v.Seq2() {
+			if in.skips(key) && in.skips(item) {
+				continue
+			}
 			before := len(in.overridden)
 			in.at(func() string { return keyText(key) }, func() {
 				in.at(func() string { return "key" }, func() { in.walk(key, position{open: p.open, key: true}) })
@@ -168,6 +193,7 @@ func (in *inspection) walkFields(v reflect.Value, l *layout, p position) {
 		f := &l.flat[i]
 		switch value := f.valueIn(v); {
 		case !value.IsValid(): // it is behind a nil pointer
+		case f.name != "" && !f.merged && in.skips(value):
 		case f.name != "":
 			inner := position{addressable: p.addressable || f.behindPointer, open: p.open}
 			in.at(func() string { return f.name }, func() {

@@ -3,6 +3,7 @@ package digest
 import (
 	"encoding/json"
 	"math/big"
+	"reflect"
 	"testing"
 	"time"
 
@@ -149,4 +150,34 @@ func TestEqualFingerprintsStayEqual(t *testing.T) {
 	got, _, err := OfRun([]any{int64(-1234567890123456789)})
 	require.NoError(t, err)
 	require.Equal(t, Of("hapax-run-v1", "json", "[-1234567890123456789]"), got, "the form of a bigint in Node")
+}
+
+// A trial skips nothing, as v0.14 did.
+func TestSkippedValuesHaveNoFindings(t *testing.T) {
+	type (
+		cents int
+		name  string
+		item  struct {
+			Plain  int
+			Any    any
+			Merged string `json:",embed"`
+		}
+	)
+	leaves := []any{nil, true, 1, 1.5, uint8(1), "a", "\xff", cents(1), name("a"), json.Number("1"), new(1), item{}}
+	for _, leaf := range leaves {
+		for _, value := range []any{
+			[]any{1, leaf}, map[string]any{"a": leaf, "b": 1}, map[name]any{"a": leaf}, map[string]any{"\xff": leaf}, item{Any: leaf}, []item{{Any: []any{leaf}}},
+		} {
+			for _, exact := range []bool{false, true} {
+				got, want := inspection{exact: exact}, inspection{exact: exact, trial: true}
+				got.walk(reflect.ValueOf(value), position{open: exact})
+				want.walk(reflect.ValueOf(value), position{open: exact})
+				require.Equal(t, want.err, got.err, "%#v", value)
+				require.Equal(t, want.dropped, got.dropped, "%#v", value)
+				if want.err == nil { // otherwise the order of a map decides where the walk ends
+					require.Equal(t, want.marks(), got.marks(), "%#v", value)
+				}
+			}
+		}
+	}
 }
