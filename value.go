@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
+	"strings"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/jsonscan"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
@@ -32,7 +34,7 @@ func (r Result) Decode(to any) error {
 const ownJSON = "For a protobuf message, return the result of protojson.Marshal as a json.RawMessage"
 
 func decodeExactly(text []byte, to any) error {
-	if !hasLongNumber(text) || !json.Valid(text) {
+	if !hasLongNumber(text) || !jsonscan.Valid(text) {
 		return json.Unmarshal(text, to)
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
@@ -95,16 +97,18 @@ func convertNumbers(v reflect.Value, seen map[any]bool) {
 
 func numberOf(text string) any {
 	const maxExact = 1 << 53
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && (n > maxExact || n < -maxExact) {
-		return n
-	}
-	if n, err := strconv.ParseUint(text, 10, 64); err == nil && n > maxExact {
-		return n
+	if !strings.Contains(text, ".") { // an error of these parsers costs more than the rest
+		if n, err := strconv.ParseInt(text, 10, 64); err == nil && (n > maxExact || n < -maxExact) {
+			return n
+		}
+		if n, err := strconv.ParseUint(text, 10, 64); err == nil && n > maxExact {
+			return n
+		}
 	}
 	if _, fits := digest.CanonicalJSON([]byte(text)); !fits {
 		return json.Number(text)
 	}
-	f, _ := strconv.ParseFloat(text, 64) // CanonicalJSON has parsed it
+	f, _ := strconv.ParseFloat(text, 64) // CanonicalJSON has checked it
 	return f
 }
 
