@@ -29,8 +29,8 @@ const (
 	wideBytesPerKey = 400
 )
 
-// wideLoad measures one turn of a new server, and returns its CPU for one operation.
-type wideLoad func(p *process, o options) (cpuMicro float64, err error)
+// wideTurn measures one turn of a new server, and returns its CPU for one operation.
+type wideTurn func(p *process, o options) (cpuMicro float64, err error)
 
 func wideServerRows(o options) []contest {
 	return []contest{
@@ -53,7 +53,7 @@ func synced(c contender) []string {
 func withoutLog(contender) []string { return inMemory }
 
 // besideRedis is a row in which each build of Hapax takes turns with Redis.
-func besideRedis(name string, settings func(contender) []string, turn wideLoad) contest {
+func besideRedis(name string, settings func(contender) []string, turn wideTurn) contest {
 	return contest{[]row{{name: name}}, func(r *run) (names []string, results [][][]figures, err error) {
 		all := slices.DeleteFunc(slices.Clone(r.all), func(c contender) bool { return !c.isHapax() })
 		builds := len(all)
@@ -151,7 +151,7 @@ func (all payments) fresh(first int) func(client int) load.Source {
 }
 
 // newResults includes the moving of the results to disk, but not their later compression by a quiet server.
-func newResults(values wideValues) wideLoad {
+func newResults(values wideValues) wideTurn {
 	return func(p *process, o options) (float64, error) {
 		results := values()
 		n := o.wideOperations(len(results[0]))
@@ -165,7 +165,7 @@ func newResults(values wideValues) wideLoad {
 const inOneBurst, quietResults = 120, 40
 
 // oldResults replays results that Hapax has in files, and these in the page cache. Redis has them in memory.
-func oldResults(values wideValues, atOnce int) wideLoad {
+func oldResults(values wideValues, atOnce int) wideTurn {
 	return func(p *process, o options) (float64, error) {
 		results := values()
 		all, replays := p.widePairs(results), o.wideOperations(len(results[0]))
@@ -197,7 +197,7 @@ func (p *process) storeInFiles(all payments, first, n int) error {
 }
 
 // scriptedValues sends a value to a script, which stores it, reads it and returns it.
-func scriptedValues(values wideValues) wideLoad {
+func scriptedValues(values wideValues) wideTurn {
 	const script = `redis.call('SET', KEYS[1], ARGV[1]) return redis.call('GET', KEYS[1])`
 	return func(p *process, o options) (float64, error) {
 		if err := p.loadScript(rowScript100KB, script); err != nil {
