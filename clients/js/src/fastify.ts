@@ -11,8 +11,10 @@ import {
   headerNamesOf,
   hideAcceptEncoding,
   hostOf,
+  isBeingRead,
   leasesWithoutClient,
   parsedBody,
+  passOrProtect,
   peekBody,
   replaceHeaders,
   sentLines,
@@ -39,6 +41,8 @@ interface Running {
 
 interface State {
   body?: Promise<Buffer>;
+  /** The stream from which the body was taken. */
+  payload?: Readable;
   running?: Running;
   /** The first response waits for the store. */
   recording?: boolean;
@@ -84,13 +88,18 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
   app.addHook('preParsing', (request, reply, payload, done) => {
     if (!protects(request)) return done();
     const mayPass = guard.mayPass(describe(request));
-    const body = peekBody(payload, guard.maxBodyBytes, mayPass);
-    slots(request)[slot] = { body };
-    // A body that cannot be read gets its answer at once, because the parser would fail first.
-    body.then(
-      () => done(),
-      () => (mayPass ? done() : begin(request, reply, done)),
-    );
+    const peek = () => {
+      const body = peekBody(payload, guard.maxBodyBytes, mayPass);
+      slots(request)[slot] = { body, payload };
+      // A body that cannot be read gets its answer at once, because the parser would fail first.
+      body.then(
+        () => done(),
+        () => (mayPass ? done() : begin(request, reply, done)),
+      );
+    };
+    // The parser must not miss what another hook reads. What it makes of the body can still be compared.
+    if (mayPass) passOrProtect(() => isBeingRead(payload), done, peek);
+    else peek();
   });
 
   // Not async: only leaving out `done` surely keeps the handler from running while onSend hooks work on our reply.
@@ -98,6 +107,8 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
     // A hook may have added an optional key after the body was parsed.
     const state = (slots(request)[slot] ??= protects(request) ? {} : null);
     if (!state) return done();
+    const isFlowing = isBeingRead(state.payload ?? request.raw) && !reply.raw.destroyed;
+    if (guard.passesAtOnce(describe(request), isFlowing)) return done();
     const body = (maxBytes: number, mayPass: boolean): Body | Promise<Body> =>
       state.body ?? (request.raw.readableDidRead ? parsedBody(request) : peekBody(request.raw, maxBytes, mayPass));
     const outer = toHeaderMap(reply.getHeaders());

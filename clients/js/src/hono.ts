@@ -1,6 +1,7 @@
 import type { AnyClient } from './client.js';
 import { Guard } from './http/guard.js';
 import { placementOf } from './http/hono-routes.js';
+import { hasOtherReader, keepBothWays } from './http/hono-stream.js';
 import type { HttpOptions } from './http/options.js';
 import { ConsumedBody } from './http/problem.js';
 import { describe, learnCors, readBody, serve, toHeaderMap, whole } from './http/web.js';
@@ -28,7 +29,8 @@ export function idempotency<C extends HonoContext = HonoContext>(client: AnyClie
   return async (c: C, next: () => Promise<void>): Promise<void> => {
     const request = c.req.raw;
     const placement = placementOf(c);
-    if (!guard.protects(describe(request, placement))) {
+    const described = describe(request, placement);
+    if (!guard.protects(described) || guard.passesAtOnce(described, hasOtherReader(request))) {
       await next();
       return learnCors(guard, request, c.finalized ? c.res : undefined);
     }
@@ -44,7 +46,10 @@ export function idempotency<C extends HonoContext = HonoContext>(client: AnyClie
       placement,
       sentTarget: (c.env as { incoming?: { url?: string } } | undefined)?.incoming?.url, // app.mount() cuts the path
       outer: outerHeaders(c),
-      body: (maxBytes) => (request.bodyUsed ? remembered() : readBody(request, maxBytes)),
+      body: async (maxBytes) => {
+        if (guard.mayPass(described)) await keepBothWays(request, maxBytes);
+        return request.bodyUsed ? remembered() : readBody(request, maxBytes);
+      },
       handle: async () => {
         await next();
         if (!c.finalized) throw new Error('The handler has returned no Response');

@@ -109,6 +109,24 @@ export function hideAcceptEncoding({ headers }: IncomingMessage): () => void {
   return () => void (headers['accept-encoding'] = accepted);
 }
 
+/** The socket of serverless-http 3 is never `readable`, so that tells nothing. */
+export const hasLeft = ({ socket }: IncomingMessage): boolean =>
+  Boolean(socket.destroyed || socket.readableEnded || socket.errored);
+
+/** Reports whether other code takes the bytes of a stream as they come. */
+export const isBeingRead = (stream: Readable): boolean =>
+  !stream.readableEnded &&
+  (stream.readableFlowing === true || stream.listenerCount('data') + stream.listenerCount('readable') > 0);
+
+/**
+ * Calls `pass` if the request `mustPass`, and otherwise `protect`. It asks twice, because outer middleware may begin to
+ * read right after its call of `next`. That stream starts to flow in a later tick than this one.
+ */
+export function passOrProtect(mustPass: () => boolean, pass: () => void, protect: () => void): void {
+  if (mustPass()) pass();
+  else process.nextTick(() => (mustPass() ? pass() : protect()));
+}
+
 const peeked = Symbol('body');
 const putBackBytes = Symbol('the beginning of a body');
 

@@ -1,0 +1,41 @@
+// Hono's server for Node has two ways to a body: the Request, and the stream of Node in `c.env.incoming`.
+import type { IncomingMessage } from 'node:http';
+import { hasLeft, isBeingRead, peekBody } from './node.js';
+
+type Source = IncomingMessage & { rawBody?: unknown };
+
+/**
+ * Returns the stream behind a Request that has not opened it yet. No public property tells of that, and a look at
+ * `body` would open it.
+ */
+function unopenedStream(request: Request): Source | undefined {
+  const field = (name: string): unknown => {
+    const key = Object.getOwnPropertySymbols(request).find(({ description }) => description === name);
+    return key && Reflect.get(request, key);
+  };
+  const stream = field('incomingKey') as Source | undefined;
+  return field('requestCache') || stream?.rawBody !== undefined ? undefined : stream;
+}
+
+/** Reports whether other middleware reads the stream itself, of a client that is still there. */
+export function hasOtherReader(request: Request): boolean {
+  const stream = unopenedStream(request);
+  return stream !== undefined && isBeingRead(stream) && !hasLeft(stream);
+}
+
+/** Reads the body so that both ways still lead to all of it. Throws a Problem if it is too large or ends early. */
+export async function keepBothWays(request: Request, maxBytes: number): Promise<void> {
+  const stream = unopenedStream(request);
+  if (!stream || stream.readableDidRead || isBeingRead(stream)) return;
+  try {
+    // The Request takes its body from this property, and then leaves the stream alone.
+    stream.rawBody = await peekBody(stream, maxBytes, true);
+  } catch (error) {
+    // Each byte has been put back, but version 2 of the server would refuse a stream that was read.
+    Object.defineProperty(stream, 'readableDidRead', {
+      configurable: true,
+      get: () => stream.readableFlowing !== null || stream.destroyed,
+    });
+    throw error;
+  }
+}
