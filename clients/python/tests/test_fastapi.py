@@ -182,51 +182,46 @@ def test_a_put_without_a_key_does_not_run_the_caller(store, is_included):
         assert put("/both")[0] == 422  # `caller` may be the only authentication of a route that has POST
 
 
-@pytest.mark.parametrize("is_included", [False, True])
-def test_a_public_put_with_a_key_needs_no_caller(store, is_included):
-    from fastapi import APIRouter, Depends, FastAPI, Header, HTTPException, UploadFile
+@pytest.mark.parametrize("cure", [None, "methods", "no caller"])
+def test_a_put_without_a_caller_runs_each_dependency_once(store, cure):
+    from fastapi import Depends, FastAPI, HTTPException
     from fastapi.testclient import TestClient
 
-    runs, limits, app = [], [], FastAPI()
-    errors = {"bad": HTTPException(401), "busy": HTTPException(429), "down": ConnectionError()}
+    seen, app, options = [], FastAPI(), {"methods": ["POST", "PATCH"]} if cure == "methods" else {}
 
-    def account(token: Annotated[str, Header()]):
-        if token in errors:
-            raise errors[token]
-        return token
+    def account():
+        if cure != "no caller":
+            raise HTTPException(401)
 
-    def limit():
-        if limits:
-            raise limits.pop()
+    def transaction():
+        seen.append("begin")
+        yield
+        seen.append("commit")
 
-    def public(file: UploadFile):
-        runs.append(file.file.read())
+    app.router.route_class = hapax.fastapi.idempotent_route(store.async_client(), caller=account, **options)
+    app.put("/cart", dependencies=[Depends(transaction)])(lambda: seen.append("run"))
+    with TestClient(app) as http:
+        status = http.put("/cart", headers={"Idempotency-Key": "k"}).status_code
+    assert (status, seen) == ((200, ["begin", "run", "commit"]) if cure else (401, ["begin"]))
 
-    def private(user: Annotated[str, Depends(account)]):
-        runs.append(user)
-        raise HTTPException(404)
 
-    router = APIRouter() if is_included else app.router
-    router.route_class = hapax.fastapi.idempotent_route(store.async_client(), caller=account)
-    router.add_api_route("/public", public, methods=["PUT"], dependencies=[Depends(limit)])
-    router.add_api_route("/private", private, methods=["PUT"])
-    router.add_api_route("/post", public, methods=["POST"])
-    if is_included:
-        app.include_router(router)
+@pytest.mark.parametrize("error", [OSError(24, "Too many open files"), ValueError("no JSON")], ids=repr)
+def test_a_put_does_not_run_again_when_its_caller_fails(store, error):
+    from fastapi import FastAPI
+    from fastapi.testclient import TestClient
 
-    def send(path="/public", method="PUT", **headers):
-        runs.clear()
-        headers["Idempotency-Key"] = path
-        return http.request(method, path, headers=headers, files={"file": b"data"}).status_code, [*runs]
+    runs, app = [], FastAPI()
 
+    def account():
+        if runs:
+            raise error
+        return "ann"
+
+    app.router.route_class = hapax.fastapi.idempotent_route(store.async_client(), caller=account)
+    app.put("/pay")(lambda: runs.append(1))
     with TestClient(app, raise_server_exceptions=False) as http:
-        assert send() == send() == send(token="bad") == (200, [b"data"])
-        assert [send(token="busy"), send(token="down")] == [(429, []), (500, [])]
-        assert [send(token="ann"), send(token="ann")] == [(200, [b"data"]), (200, [])]
-        limits.append(HTTPException(403))
-        assert send(token="ann") == (403, [])
-        assert send("/private", token="bad") == send("/post", "POST", token="bad") == (401, [])
-        assert [send("/private", token="ann"), send("/private", token="ann")] == [(404, ["ann"]), (404, [])]
+        statuses = [http.put("/pay", headers={"Idempotency-Key": "k"}).status_code for _ in range(2)]
+    assert (statuses, runs) == ([200, 500], [1])
 
 
 @pytest.mark.parametrize("method", ["POST", "DELETE"])
