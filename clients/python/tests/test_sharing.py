@@ -136,9 +136,9 @@ def test_the_refusal_names_each_object_that_is_ignored(store):
 
 
 class Helpers(Wallet):
-    KIND, region = "wallet", None
+    region = None
     static, of_class = staticmethod(by_order), classmethod(lambda cls, order: order)
-    prefix, name = property(lambda self: self.KIND + type(self).__name__), property(lambda self: self.owner)
+    prefix, name = property(lambda self: type(self).__name__), property(lambda self: self.owner)
     decorated = passed_on(Wallet.key_for)
 
     def __init__(self, owner):
@@ -206,6 +206,34 @@ def test_the_class_of_the_object_decides_what_a_method_reads(store):
     assert purse_class(store, lambda self, order: f"{self.region or 'eu'}:{order}")("ann").pay("8") == "ann has paid"
     by_fingerprint = purse_class(store, WITHOUT_A_FIELD["a method"], fingerprint=Wallet.key_for)
     assert by_fingerprint("ann").pay("9") == "ann has paid"
+
+
+@pytest.mark.parametrize("member", ["a constant", "a method"])
+@pytest.mark.parametrize("owners", [("ann", None), (None, "ann")], ids=str)
+def test_the_first_object_does_not_decide_what_a_method_reads(store, member, owners):
+    class Account:
+        NAME = "default"
+
+        def __init__(self, owner):
+            if owner and member == "a constant":
+                self.NAME = owner
+            elif owner:
+                self.name = lambda: owner
+
+        def name(self):
+            return "default"
+
+        def constant(self):
+            return self.NAME
+
+    key = (lambda self: f"pay:{self.constant()}") if member == "a constant" else (lambda self: f"pay:{self.name()}")
+
+    class Payer(Account):
+        @store.client().idempotent(key)
+        def pay(self):
+            return self.constant(), self.name()
+
+    assert ["ann" in Payer(owner).pay() for owner in owners] == [bool(owner) for owner in owners]
 
 
 def wallet_class(package, db, prefix, **options):
