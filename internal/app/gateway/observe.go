@@ -25,6 +25,7 @@ import (
 // The checks run beside the request, unless they ask an auth service. Laravel writes the whole session after each
 // request, so a question beside the request would undo its changes. A question afterwards would race with the client's
 // next request, and would no longer find the order that was paid. So the question comes first, as on a protected route.
+// That needs the body, which a browser sends at once. Only if the client may hold it back is the question asked beside.
 
 // observedAuthPatience is how long an observed request waits for its checks. An auth service that hangs must not stop
 // the traffic. One that waits for the lock of a session cannot undo a change.
@@ -88,11 +89,11 @@ func (x *exchange) passObserved() error {
 	}
 	o := &observation{shadow: x.newShadow(), judged: make(chan struct{})}
 	o.users.Store(1)
-	isStream := r.ContentLength < 0 && r.ProtoMajor > 1 // its client may wait for a response before it sends more
+	clientMayWait := r.ContentLength < 0 || r.Header.Get("Expect") != "" // for the service, before it sends more
 	switch {
 	case !o.reserve(0):
 		o.begin(nil, errNoMemory)
-	case strings.HasPrefix(rt.Scope, "auth:") && !isStream:
+	case strings.HasPrefix(rt.Scope, "auth:") && !clientMayWait:
 		o.users.Add(1) // the request keeps the same bytes until the service has taken them
 		defer o.release()
 		o.begin(x.readAhead(rt.bytesToJudge(r.ContentLength), o.reserve))

@@ -232,9 +232,19 @@ func TestAnObservedQuestionUndoesNoChangeOfTheSession(t *testing.T) {
 	g := start(t, s, oneRoute(byField+", key-from: digest, methods: [POST], retention: 1h, max-body: 200KB"+observing))
 	v, long := verdictsOf(g), strings.Repeat("x", 300_000)
 	for i, body := range []string{"", "book", long[:100_000], long} {
-		g.do("POST /cart", body).is(t, 200, fmt.Sprintf("item %d of %d bytes after %d questions", 2*i+1, len(body), 2*i+1))
+		g.do("POST /cart", body).is(t, 200, fmt.Sprintf("item %d of %d bytes after %d questions", i+1, len(body), i+1))
 		v.next("(first|refused cause=body-too-large)")
-		g.postChunked(body+"s", meAnn).is(t, 200, fmt.Sprintf("item %d of %d bytes after %d questions", 2*i+2, len(body)+1, 2*i+2))
-		v.next("(first|refused cause=body-too-large)")
+	}
+}
+
+func TestAnObservedRequestWhoseClientWaitsIsNotReadAhead(t *testing.T) {
+	t.Parallel()
+	s := newService(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Connection", "close") // otherwise net/http would read the body first
+		w.WriteHeader(http.StatusRequestEntityTooLarge)
+	})
+	g := start(t, s, oneRoute(byField+", key-from: digest, methods: [POST], retention: 1h"+observing))
+	for _, rest := range []string{"Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n", "Content-Length: 9\r\nExpect: 100-continue\r\n\r\n"} {
+		g.raw("POST / HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n"+rest).is(t, http.StatusRequestEntityTooLarge, "")
 	}
 }
