@@ -50,4 +50,4 @@ func IsTLSFailure(err error) bool {
 }
 
 // ErrNoGroups marks the refusal of CLUSTER GROUPS by a server that cannot be in a cluster with several groups.
-var ErrNoGroups = errors.New("the server has no groups: it lacks cluster-nodes or cluster-enabled yes")
+var ErrNoGroups = errors.New("the server has no groups: that needs both cluster-nodes and cluster-enabled yes")
