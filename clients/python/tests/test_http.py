@@ -1,6 +1,7 @@
 """Both kinds of middleware without a framework, and the vectors that all languages share."""
 
 import asyncio
+import errno
 import io
 import itertools
 import json
@@ -11,6 +12,7 @@ import uuid
 from types import SimpleNamespace
 from urllib.parse import unquote
 
+import httpx
 import pytest
 import redis
 import redis.asyncio
@@ -727,6 +729,11 @@ def test_a_redirect_to_another_host_is_not_replayed_there(site, by_host):
         (sqlite3.OperationalError(), 503),
         (redis.ConnectionError(), 503),
         (urllib.error.URLError(""), 503),
+        (urllib.error.HTTPError("", 503, "", None, None), 503),
+        (httpx.HTTPStatusError("401", request=None, response=httpx.Response(401)), 403),
+        (httpx.HTTPStatusError("429", request=None, response=httpx.Response(429)), 503),
+        (FileNotFoundError(errno.ENOENT, "no such session"), 403),
+        (OSError(errno.EMFILE, "too many open files"), 503),
     ],
     ids=repr,
 )
