@@ -30,7 +30,7 @@ run 'lock release' 4
 run Import 1
 run 'Gateway: new requests of new callers' 0.5
 run 'Gateway: requests that pass' 0.15
-run 'Inbox: accepted and delivered, 64 at once' 0.15
+run 'Inbox: accepted and delivered' 0.1
 run 'Large inputs: gateway, 1 MB' 0.1
 # If pprof looks up the symbols again, it drops the first line of each function, and Go refuses the profile.
 find "$PROFILES" -name '*.prof' -size +0 -exec go tool pprof -symbolize=none -proto -output "$PROFILES/merged" {} +
