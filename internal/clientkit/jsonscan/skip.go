@@ -13,7 +13,7 @@ func ValueEnd(text []byte, at int) int {
 		for depth := 0; ; {
 			var step int
 			at, step = afterBracket(text, at)
-			if depth += step; depth == 0 {
+			if depth += step; depth == 0 || step == 0 { // a text that ends too early must not cause an endless loop
 				return at
 			}
 		}
