@@ -55,7 +55,7 @@ func wideLibraryRows() (all []contest) {
 	return all
 }
 
-// run needs no log in the server, because only the client's CPU counts.
+// run returns what the script prints. Its server keeps no log, because only the client's CPU counts.
 func (s wideScript) run(c contender) ([]byte, error) {
 	p, err := start(c, inMemory...)
 	if err != nil {

@@ -14,7 +14,8 @@ export function parseJSON(bytes: Uint8Array): unknown {
   // The first test must stay, for compatibility: earlier releases read 1e400 as text only if the document has 16 digits in
   // a row somewhere, even in a string.
   if (!sixteenDigits.test(text) || isWrittenAs(value, text)) return value;
-  // Node 20 does not show the digits to a reviver, so an integer is parsed as text, behind a mark that no value has.
+  // Node 20 does not show a reviver the digits of a number. So a long integer is first turned into a string.
+  // A random prefix tells that string from the strings of the value.
   const mark = randomUUID();
   let [marked, copied] = ['', 0];
   scan(text, (number, at) => {

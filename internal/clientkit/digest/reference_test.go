@@ -22,7 +22,8 @@ import (
 )
 
 // This file defines the canonical form plainly, with encoding/json. Stored fingerprints have that form, so the definition
-// must never change. It is that of v0.14, which had no shortNumbers. Each function returns "" if there is no form.
+// must never change. It is the definition of v0.14, plus the rule shortNumbers, which came later.
+// Each function returns "" if there is no form.
 
 func TestTheCanonicalFormIsThatOfV014(t *testing.T) {
 	random := rand.New(rand.NewPCG(testsize.Seed(t), 0))

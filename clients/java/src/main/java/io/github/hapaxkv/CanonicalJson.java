@@ -94,7 +94,7 @@ final class CanonicalJson {
     for (int i = 0; i < text.length(); i++) {
       char c = text.charAt(i);
       if (c < ' ' || c == '"' || c == '\\') {
-        // The method that appends a range copies each character alone.
+        // A substring is faster here than append(text, from, to), which copies char by char.
         out.append(text.substring(copied, i)).append('\\');
         int escape = "\"\\\b\f\n\r\t".indexOf(c);
         if (escape >= 0) {
