@@ -177,6 +177,7 @@ func TestARepeatWithoutAnAnswerIsToldApart(t *testing.T) {
 func TestAnObservedRequestPassesWithoutAuthAndWithoutMemory(t *testing.T) {
 	t.Parallel()
 	auth, asked, release := held(t)
+	defer release() // after a failure, the gateway's shutdown would wait for the held question
 	file := "max-buffer-memory: 1MB\n" + oneRoute("scope: 'auth:"+auth.URL+"', timeout: 1h"+observing)
 	g := newGateway(t, &redis.Options{Addr: newStore(t).Addr}, newExistingShop(t).URL, file)
 	g.firstRoute().authPatience = time.Millisecond
