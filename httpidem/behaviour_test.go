@@ -232,6 +232,11 @@ func statusNotStored(t *testing.T, b *bed) {
 			wantReply(t, again, code, "not now", true)
 			continue
 		}
+		if b.in == operation.Hold && code == http.StatusRequestTimeout { // a timeout middleware has given up on the handler
+			wantProblem(t, httpop.OutcomeUnknown, again)
+			assert.Equal(t, runs+1, b.runs.Load())
+			continue
+		}
 		if b.in != operation.Strict {
 			wantReply(t, again, code, "not now", false)
 			assert.Equal(t, runs+2, b.runs.Load())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -124,6 +125,9 @@ func (o *owned) whyNotStored(status int) stored.Reason {
 	case status == 0 || o.stores(status):
 		return 0
 	case status < 200 && o.op.Mode == operation.Hold: // no answer says that nothing was done
+		return stored.Aborted
+	case status == http.StatusRequestTimeout && o.op.Mode == operation.Hold:
+		// The whole body has arrived, so this comes from a timeout such as Fiber's, and the handler may have paid.
 		return stored.Aborted
 	}
 	return stored.Excluded

@@ -10,10 +10,12 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/gofiber/fiber/v3"
 	"github.com/gofiber/fiber/v3/middleware/adaptor"
 	"github.com/gofiber/fiber/v3/middleware/compress"
+	"github.com/gofiber/fiber/v3/middleware/timeout"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/httpidem"
@@ -122,4 +124,15 @@ func TestFiberSendsNoErrorThatWasNotStored(t *testing.T) {
 	}
 	app.Post("/", fiberidem.Middleware(notRecorded), func(fiber.Ctx) error { return fiber.ErrPaymentRequired })
 	require.Regexp(t, "^503 ", post(adaptor.FiberApp(app)))
+}
+
+func TestFibersTimeoutFreesNoKey(t *testing.T) {
+	app := fiber.New()
+	waitsForTheBank := func(fiber.Ctx) error { <-t.Context().Done(); return nil }
+	app.Post("/", fiberidem.Middleware(newShop(t, nil).once), timeout.New(waitsForTheBank, timeout.Config{Timeout: time.Millisecond}))
+	address := listen(t, app)
+	first, _ := postTo(t, address, nil, "pay")
+	require.Equal(t, http.StatusRequestTimeout, first.StatusCode)
+	_, retry := postTo(t, address, nil, "pay")
+	require.Contains(t, retry, "outcome-unknown")
 }

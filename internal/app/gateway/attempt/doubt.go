@@ -16,12 +16,12 @@ import (
 
 // doubt says why a response may not be the service's own word, but that of something that has passed the request on
 // and then given up. It returns "" if there is no such reason.
-func (rt *Route) doubt(res *http.Response) string {
+func (rt *Route) doubt(res *http.Response, delay upstream.Delay) string {
 	status, h := res.StatusCode, res.Header
 	switch ofCall := grpcstatus.Of(res, rt.GRPCRules).Doubt(); {
 	case ofCall != "":
 		return ofCall
-	case status < http.StatusInternalServerError && status != http.StatusRequestTimeout: // Envoy has sent 408 for a slow service
+	case status < http.StatusInternalServerError && status != http.StatusRequestTimeout:
 		return ""
 	case proxyError.MatchString(strings.Join(h["Proxy-Status"], ",")):
 		return fmt.Sprintf("Proxy-Status says that a proxy has made this %d, perhaps after it sent the request", status)
@@ -37,6 +37,8 @@ func (rt *Route) doubt(res *http.Response) string {
 		return fmt.Sprintf("the header %s shows a proxy, which can answer %d after it has sent the request", sign, status)
 	case status == http.StatusServiceUnavailable && h["Retry-After"] == nil: // as from http.TimeoutHandler
 		return "a timeout middleware can answer 503 without Retry-After while its handler still runs"
+	case status == http.StatusRequestTimeout && delay != upstream.HeldBack: // without its body, the service is right to say 408
+		return "a timeout middleware can answer 408 after its handler has had its effect"
 	}
 	return ""
 }

@@ -61,7 +61,7 @@ func TestAnErrorThatMayBeAProxysFreesNoKey(t *testing.T) {
 		{hold, 503, lines{later, "Server: Apache/2.4"}, unknown}, {hold, 408, lines{"Server: envoy"}, unknown},
 		{hold, 503, lines{later, "Server: gunicorn"}, runsAgain}, {hold, 503, lines{later, "Server: Apache-Coyote/1.1"}, runsAgain},
 		{hold, 503, lines{later, nginx, says("nothing-done")}, runsAgain}, {hold + ", nothing-done-on: [503]", 503, lines{later, nginx}, runsAgain}, {lease, 503, lines{later, nginx}, runsAgain},
-		{hold, 408, nil, runsAgain}, {hold, 429, lines{nginx}, runsAgain}, {hold, 502, lines{nginx}, replayed}, {hold, 503, lines{nginx}, replayed},
+		{hold, 429, lines{nginx}, runsAgain}, {hold, 502, lines{nginx}, replayed}, {hold, 503, lines{nginx}, replayed},
 
 		{acp, 502, nil, unknown}, {acp, 504, nil, unknown}, {acp, 503, nil, unknown}, {acp, 524, lines{"Server: cloudflare"}, unknown},
 		{acp, 500, lines{"Proxy-Status: edge; error=proxy_internal_error"}, unknown}, {acp, 504, lines{`Body: {"message":"timed out"}`}, unknown},
@@ -93,6 +93,15 @@ func TestAProxysTimeoutIsUnknown(t *testing.T) {
 
 		{reconciled, 502, nil, unknown}, {reconciled, 503, nil, unknown}, {reconciled, 524, lines{"Server: cloudflare"}, unknown},
 		{reconciled, 500, lines{nginx}, replayed}, {reconciled, 502, lines{says("done")}, replayed}, {reconciled + ", upstream-proxy: none", 502, nil, replayed},
+	})
+}
+
+// Fiber, tower-http and NestJS's interceptor answer 408 when they give up on a handler, which may have paid.
+func TestTheServicesOwnTimeoutFreesNoKey(t *testing.T) {
+	checkAnswers(t, []answerCase{
+		{hold, 408, nil, unknown}, {hold + ", upstream-proxy: none", 408, nil, unknown}, {holdHook, 408, nil, unknown}, {acp, 408, nil, unknown},
+		{hold, 408, lines{says("nothing-done")}, runsAgain}, {hold + ", nothing-done-on: [408]", 408, nil, runsAgain},
+		{acp, 408, lines{acpError}, runsAgain}, {lease, 408, nil, runsAgain},
 	})
 }
 
