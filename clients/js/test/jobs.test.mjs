@@ -313,7 +313,8 @@ describe('BullMQ', { concurrency: true }, () => {
 });
 
 describe('Powertools', { concurrency: true }, () => {
-  const config = (options) => new powertools.IdempotencyConfig({ eventKeyJmesPath: 'id', ...options });
+  const config = (options) =>
+    new powertools.IdempotencyConfig({ eventKeyJmesPath: 'id', throwOnNoIdempotencyKey: true, ...options });
   const wrap = (client, fn, options, layerOptions) =>
     powertools.makeIdempotent(fn, {
       persistenceStore: new HapaxPersistenceLayer(client, { mode: 'lease', ...layerOptions }),

@@ -86,7 +86,11 @@ async function askBullMQ(name, options, jobs) {
 }
 
 async function askPowertools(mode) {
-  const config = new IdempotencyConfig({ eventKeyJmesPath: 'order', payloadValidationJmesPath: 'cents' });
+  const config = new IdempotencyConfig({
+    eventKeyJmesPath: 'order',
+    payloadValidationJmesPath: 'cents',
+    throwOnNoIdempotencyKey: true,
+  });
   config.registerLambdaContext({ getRemainingTimeInMillis: () => 60_000 });
   const persistenceStore = new HapaxPersistenceLayer(client, { mode });
   const pay = makeIdempotent(async ({ fails }) => work(fails && new Error()), {

@@ -190,6 +190,25 @@ describe('Powertools', () => {
     });
   }
 
+  test('in hold mode, an event without a key runs only if the layer is optional', async () => {
+    let runs = 0;
+    const payWith = (layer, config) =>
+      makeIdempotent(
+        async () => ++runs,
+        options({
+          persistenceStore: new HapaxPersistenceLayer(client, { mode: 'hold', ...layer }),
+          config: new IdempotencyConfig({ eventKeyJmesPath: 'id', ...config }),
+        }),
+      );
+    await assert.rejects(async () => payWith()({ id: 'a' }), /throwOnNoIdempotencyKey: true.*optional: true/);
+    const [strict, optional] = [payWith({}, { throwOnNoIdempotencyKey: true }), payWith({ optional: true })];
+    await assert.rejects(strict({}), { name: 'IdempotencyPersistenceLayerError' });
+    assert.equal(runs, 0);
+    assert.deepEqual([await strict({ id: 'a' }), await strict({ id: 'a' })], [1, 1]);
+    assert.deepEqual([await optional({ id: 'a' }), await optional({ id: 'a' }), await optional({})], [2, 2, 3]);
+    assert.deepEqual(warnings, []);
+  });
+
   test('warns if no event has had a key', async () => {
     const at = (eventKeyJmesPath) => wrap(1, options({ config: new IdempotencyConfig({ eventKeyJmesPath }) }));
     for (const pay of [at('id'), at('orderId')]) for (const event of [{ id: 'a' }, {}]) await pay(event);
