@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import io
 import json
 
@@ -15,7 +16,7 @@ from kit import MODES, ROOT, since
 from test_django import shop  # noqa: F401, because the fixture configures Django
 
 import hapax
-from hapax import _log, _request
+from hapax import _log, _machine, _request, _store, _upgrade_mark
 
 TABLE = json.loads((ROOT / "conformance/testdata/situations.json").read_text(encoding="utf-8"))
 ADAPTERS = Flask, Starlette, FastApiRoute, Django, DjangoMiddleware, RestFramework, RestFrameworkMiddleware
@@ -330,6 +331,38 @@ def test_an_unfinished_upgrade_mark_is_finished(site, store, released):
     with with_tenants(site, mode="lease") as s:
         assert s.send() == NEW
     assert client.dedup_info(name, tokens=True)["result"] == b"hapax-httpidem-moved-v1"
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_no_work_starts_while_an_upgrade_mark_stays_open(site, store, monkeypatch):
+    finish_mark = _upgrade_mark._finish_mark
+
+    async def refuse(*args):
+        raise _store.CallFailed(_machine.Kind.REFUSED, "the store is full")
+
+    async def finish_in_a_full_store(client, mark):
+        with monkeypatch.context() as patch:
+            patch.setattr(type(client._runner.store), "complete", refuse)
+            return await finish_mark(client, mark)
+
+    name, client = f"httpidem:{{{_request.operation_id('auth.user:1000', b'k', None)}}}", store.client()
+    client.dedup_claim(name, 3600, label="upgrade mark: the operation is x")
+    monkeypatch.setattr(_upgrade_mark, "_finish_mark", finish_in_a_full_store)
+    with with_tenants(site) as s:
+        assert (s.request("POST", {"Idempotency-Key": "k"}, 5, None)[0], s.runs) == (503, 0)
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_an_instance_with_one_database_that_is_quicker_than_the_mark(site, store, monkeypatch):
+    write_mark = _upgrade_mark._write_mark
+
+    async def overtaken(client, mark):
+        await client._runner.begin(dataclasses.replace(mark, label="POST /pay", fingerprint="another body"))
+        return await write_mark(client, mark)
+
+    monkeypatch.setattr(_upgrade_mark, "_write_mark", overtaken)
+    with with_tenants(site) as s:
+        assert (s.send(), s.runs) == ("key-reused", 0)
 
 
 @pytest.mark.parametrize("adapter", [Django])
