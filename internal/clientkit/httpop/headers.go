@@ -44,7 +44,8 @@ func ConnectionListed(h http.Header) []string {
 
 // askAgain are the 4xx statuses that ask the client to send the same request again, later
 // or in another way (RFC 9110, section 15.5, RFC 6585, RFC 8470). The server has done
-// nothing yet. A missing CSRF token gets 403 from Django, and 419 from Laravel.
+// nothing yet. A missing CSRF token gets 403 from Django, and 419 from Laravel. Timeout middleware
+// also sends 408, so hold mode has a rule of its own for that status.
 var askAgain = []int{
 	http.StatusForbidden, 419,
 	http.StatusUnauthorized, http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusLengthRequired,

@@ -245,6 +245,13 @@ func TestAnErrorThatTheGatewayMayHaveCausedIsNotStored(t *testing.T) {
 	}
 }
 
+func TestAListed408FreesNoKeyIfALateBodyHasCrossedIt(t *testing.T) {
+	withGateway(t, hold+", nothing-done-on: [408]", func(g *gateway) {
+		g.payAfterALapse(answer(http.StatusRequestTimeout, "Connection: close")).ends(Answered)
+		g.requireRetry(unknown)
+	})
+}
+
 // Such a head may free the key, so the handler must not get what it needs to pay (E10).
 func TestABodyThatIsHeldBackFollowsOnlyTheHeadOfASuccess(t *testing.T) {
 	for h, follows := range map[*head]bool{
