@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -61,6 +62,21 @@ func TestTheListFollowsTheStoreThroughAnOutage(t *testing.T) {
 	require.NotContains(t, v.await(poll, "in the outage"), "does not answer.")
 	v.do("dedup", "b", "claim", 600000, "label", "afterwards")
 	v.await(poll, "afterwards")
+}
+
+func TestARefreshThatWaitedForTheStoreEarnsNoRest(t *testing.T) {
+	v := newVisit(t, Options{})
+	for _, meanwhile := range []error{nil, errPulled} {
+		began := time.Now().Add(-time.Hour)
+		s := &search{store: v.searches.store, shown: &listing{Running: true, Began: began}}
+		s.follow(sample{at: began.Add(time.Second), err: meanwhile})
+		s.shown.Running, s.ended = false, time.Now().Add(-sampleEvery)
+		s.follow(sample{at: time.Now()})
+		s.mu.Lock()
+		refreshes := s.idle != nil || s.shown.Began.After(began)
+		s.mu.Unlock()
+		require.Equal(t, meanwhile != nil, refreshes)
+	}
 }
 
 func TestASearchIsRepeatedOnlyAfterAnOutage(t *testing.T) {

@@ -59,10 +59,11 @@ type search struct {
 	store store.Store
 	question
 
-	mu    sync.Mutex
-	shown *listing
-	idle  *time.Timer // abandons the run. It is nil between runs
-	ended time.Time   // when shown got its outcome
+	mu     sync.Mutex
+	shown  *listing
+	idle   *time.Timer // abandons the run. It is nil between runs
+	ended  time.Time   // when shown got its outcome
+	awayAt time.Time   // when the store was last seen in an outage
 }
 
 // state returns what to show, and keeps the search running.
@@ -92,6 +93,9 @@ func (s *search) follow(latest sample) {
 	var done <-chan struct{}
 	s.mu.Lock()
 	isNews, l := latest.at.After(s.ended), s.shown
+	if latest.outage() != nil {
+		s.awayAt = latest.at
+	}
 	switch {
 	case !l.isLive():
 	case l.err == nil && isNews && latest.outage() != nil:
@@ -99,11 +103,20 @@ func (s *search) follow(latest sample) {
 	case s.idle != nil:
 	case errors.Is(l.err, errAbandoned), l.err != nil && isNews && latest.outage() == nil:
 		done = s.begin(true)
-	case l.err == nil && time.Since(s.ended) >= max(sampleEvery, restFactor*s.ended.Sub(l.Began)):
+	case l.err == nil && time.Since(s.ended) >= s.rest():
 		done = s.begin(false)
 	}
 	s.mu.Unlock()
 	waitForPage(done)
+}
+
+// rest returns the pause before the next refresh. The time that the last one has waited for the store says nothing about
+// its cost, and would leave an old list on the page long after the outage. s.mu is held.
+func (s *search) rest() time.Duration {
+	if s.awayAt.After(s.shown.Began) {
+		return sampleEvery
+	}
+	return max(sampleEvery, restFactor*s.ended.Sub(s.shown.Began))
 }
 
 // begin starts a run. Without showsProgress, the last answer stays on the page until the run has ended. s.mu is held.
