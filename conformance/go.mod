@@ -1,6 +1,6 @@
 module github.com/hapaxkv/hapax/conformance
 
-go 1.26.0
+go 1.27.0
 
 replace github.com/hapaxkv/hapax => ../
 
@@ -9,7 +9,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/redis/go-redis/v9 v9.23.0
 	github.com/yuin/gopher-lua v1.1.2
-	modernc.org/sqlite v1.62.0
+	modernc.org/sqlite v1.64.0
 )
 
 require (
