@@ -104,7 +104,7 @@ test-modules: ## the other Go modules; of the benchmark, only that the pages sho
 	$(FEWER_GCS) $(IN_MEMORY) $(GO) -C httpidem/frameworks test -tags nomsgpack -count=1 ./...
 	$(GO) -C bench test -count=1 -run '^TestPage' .
 
-# ---- Tier 3 needs Python 3.11, Node, Java and PostgreSQL. It downloads the packages of each language
+# ---- Tier 3 needs Python, Node, Java and PostgreSQL. It downloads the packages of each language
 
 test-clients: test-python test-js test-java ## the whole tier
 
@@ -155,7 +155,7 @@ release-parts: ## list those that a tag starts. Another job tests the very files
 weekly-parts: ## list the parts that block no release: the latest version of everything, C#, and all breaks
 	@printf '%s\n' $(call at_end,latest) test-csharp $(call in_parts,prove,10)
 
-test-go-at: ## the Go libraries and the PostgreSQL store with the versions of one end, and make test with a newer Go; END=oldest, newest or latest
+test-go-at: ## the Go libraries and the PostgreSQL store with the versions of one end; END=oldest, newest or latest
 	$(HAS_DEPS)
 	$(FEWER_GCS) tools/test-go-at.sh $(END)
 

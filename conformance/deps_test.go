@@ -48,7 +48,7 @@ func TestAProgramGetsOnlyGoRedis(t *testing.T) {
 	check(err)
 	for name, text := range map[string]string{
 		"go.sum":  string(sums),
-		"go.mod":  fmt.Sprintf("module shop\ngo 1.26.0\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, root),
+		"go.mod":  fmt.Sprintf("module shop\ngo 1.27.0\nrequire %s v0.0.0\nreplace %[1]s => %q\n", module, root),
 		"shop.go": fmt.Sprintf(`package shop; import (_ "%s"; _ "%[1]s/hapaxtest"; _ "%[1]s/httpidem"; _ "%[1]s/dedup"; _ "%[1]s/audit")`, module),
 	} {
 		check(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))

@@ -4,14 +4,14 @@
 #
 # Runs the tests of the Go libraries and of the PostgreSQL store with the Go, PostgreSQL, go-redis and frameworks of one
 # end of versions.txt. END is oldest, newest or latest. The parts are libraries, frameworks, sql, postgres and tier1,
-# which is make test. The default is all of them, except that every commit has already run tier1 at the oldest end.
+# which is make test. The default is all of them, but tier1 only at the end latest, because each commit has run it.
 # With "across", the oldest end retries the calls that the newest has stored, and the reverse.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# toolchain END prints a value for GOTOOLCHAIN. A version such as 1.26 means any Go of that series, because each further
+# toolchain END prints a value for GOTOOLCHAIN. A version such as 1.27 means any Go of that series, because each further
 # toolchain compiles everything again.
 toolchain() {
 	local version installed
@@ -73,7 +73,7 @@ at_one_end() {
 	local end=$1 parts=("${@:2}") part postgresql failed=()
 	if [ ${#parts[@]} -eq 0 ]; then
 		parts=(libraries frameworks sql postgres)
-		[ "$end" = oldest ] || parts+=(tier1)
+		[ "$end" != latest ] || parts+=(tier1)
 	fi
 	GOTOOLCHAIN=$(toolchain "$end")
 	postgresql=$(tools/runtime.sh "$end" postgresql)

@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 70 # .ci/run may take 60, and the steps before it need time too
     container:
       # Root on Debian 12, whose packages tools/test-deps.sh installs.
-      image: docker.io/library/golang:1.26-bookworm
+      image: docker.io/library/golang:1.27-bookworm
       # Tests mount disks and make networks. A new loop device appears only in the host's /dev.
       # With a volume, the tests' files are on the host's ext4, where the server uses direct I/O, and not on overlayfs.
       options: --privileged --init --volume /dev:/dev --volume /tmp

@@ -44,7 +44,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container: # as in ci.yml. buildah and the tests of the packages mount file systems
-      image: docker.io/library/golang:1.26-bookworm
+      image: docker.io/library/golang:1.27-bookworm
       options: --privileged --init
     env:
       GIT_CONFIG_COUNT: 1

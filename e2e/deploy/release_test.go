@@ -47,8 +47,8 @@ func withPrograms(t *testing.T, scripts map[string]string) string {
 func TestAnOldGoWarnsAndOnlyTheReleaseRefusesIt(t *testing.T) {
 	t.Parallel()
 	for version, old := range map[string]bool{
-		"go1.25.14": true, "go1.26rc1": true, "go1.26.0": true, "go1.26.9 X:jsonv2": true,
-		"go1.26.10": false, "go1.27.3": false, "devel go1.28-0a1b": false,
+		"go1.26.14": true, "go1.27rc1": true, "go1.27.0": true, "go1.27.2 X:nojsonv2": true,
+		"go1.27.3": false, "go1.27.10": false, "go1.28.0": false, "devel go1.28-0a1b": false,
 	} {
 		env := []string{withPrograms(t, map[string]string{"go": `if [ "$1" = env ]; then echo '` + version + `'; else echo built; fi`})}
 		output, ok := inCheckout(env, "make", "--silent", "build")

@@ -2,7 +2,6 @@ package guides
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -73,9 +72,6 @@ func TestInstallFromGit(t *testing.T) {
 	})
 	t.Run("Node", func(t *testing.T) {
 		testserver.Need(t, "npm")
-		if exec.Command("node", "-e", `process.exit(require("node:crypto").hash ? 0 : 1)`).Run() != nil {
-			testserver.Missing(t, "Node 20.12")
-		}
 		before, load := "echo {} >package.json; export npm_config_audit=false\n", `node -e "require('@hapaxkv/client')"; `
 		if !testsize.Long() { // the compiler and its types take 40 s of a processor. The package's own tests build and load an archive
 			before, load = before+`npm() { [ "$1" = ci ] || command npm "$@" --ignore-scripts; }`, ""

@@ -38,7 +38,7 @@ func TestLimitOfHeaderLines(t *testing.T) {
 	get := func(lines int) answer {
 		return g.raw("GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("A: b\r\n", lines) + "\r\n")
 	}
-	require.Equal(t, 431, get(1000).status) // since Go 1.27, net/http refuses more than 500 lines by itself
+	require.Equal(t, 431, get(1000).status) // net/http refuses more than 500 lines by itself
 	get(450).is(t, 431, "too-many-headers")
 	get(190).is(t, 201, "run 1")
 }

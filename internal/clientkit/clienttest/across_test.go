@@ -30,7 +30,7 @@ import (
 )
 
 // This process stores records, and another one retries each call. `tools/test-go-at.sh across` puts the path of this
-// test, built with another Go and go-redis, into HAPAX_OTHER_END. By default, the other process is this program again.
+// test, built with another go-redis, into HAPAX_OTHER_END. By default, the other process is this program again.
 func TestRecordsReplayAtTheOtherEnd(t *testing.T) {
 	t.Parallel()
 	if addr := os.Getenv("HAPAX_RETRY_AT"); addr != "" {
