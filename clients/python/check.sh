@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # check.sh which [END] | test [ARGUMENT...] | test-at END [ARGUMENT...] | test-across | test-workflows | lint | wheel DIRECTORY [VERSION]
 #
-# Each action first installs the packages that it needs into a venv. Without an END, that takes python3 3.11 or later.
+# Each action first installs the packages that it needs into a venv. Without an END, that takes python3 3.15 or later.
 # END is oldest, newest or latest. It takes Python, PostgreSQL and the frameworks from tools/versions.txt.
 # `which` prints the Python of the tests' venv. Further arguments of `test`, `test-at` and `test-workflows` go to pytest.
 set -euo pipefail

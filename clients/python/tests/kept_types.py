@@ -2,9 +2,7 @@
 
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import NewType
-
-from typing_extensions import assert_type
+from typing import NewType, assert_type
 
 import hapax
 from hapax.django import idempotent

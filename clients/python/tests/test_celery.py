@@ -3,7 +3,7 @@
 import gc
 import importlib
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from uuid import UUID
 
@@ -228,7 +228,7 @@ def test_a_record_of_the_last_release(db, key, stored):
 def test_a_value_that_only_the_json_of_celery_can_carry(db, key, reconciled):
     from kombu.utils import json
 
-    paid = {"at": datetime(2026, 1, 2, tzinfo=timezone.utc), "amount": Decimal("1.10"), "ids": [UUID(int=1)]}
+    paid = {"at": datetime(2026, 1, 2, tzinfo=UTC), "amount": Decimal("1.10"), "ids": [UUID(int=1)]}
     values = [] if reconciled else [paid]
     options = {"hapax_reconcile": lambda self, attempt: hapax.Happened(paid), "hapax_reconcile_after": 0}
     pay = pay_task(db, lambda: values.pop(), key=key, **options)
@@ -321,9 +321,8 @@ def test_options_that_celery_would_ignore(db):
     def pay():
         return 1
 
-    with pytest.raises((TypeError, RuntimeError)) as refusal:  # before 3.12, Python wraps an error of __set_name__
+    with pytest.raises(TypeError, match="not protected: add base="):
         Celery(set_as_current=False).task(hapax=patient(db), shared=False, lazy=False)(pay)
-    assert "not protected: add base=" in str(refusal.value.__cause__ or refusal.value)
 
 
 class Money:

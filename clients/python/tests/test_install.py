@@ -31,7 +31,7 @@ def test_install(tmp_path, server, key):
         target,
         wheel(tmp_path / "from"),
     )
-    assert (target / "hapax/py.typed").exists() and (target / "hapax/_result.pyi").exists()
+    assert (target / "hapax/py.typed").exists()
     blocks = re.findall(r"```python\n(.*?)```", (PACKAGE / "README.md").read_text(), re.S)
     blocks = [block for block in blocks if "flask_jwt_extended" not in block]  # test_flask_jwt.py runs that one
     example = (

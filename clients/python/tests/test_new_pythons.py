@@ -1,6 +1,5 @@
-"""What later versions of Python have added: annotations that are evaluated when they are read, and frozendict."""
+"""Annotations that are evaluated only when they are read, lazy imports, and frozendict."""
 
-import builtins
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -19,9 +18,6 @@ import hapax
 from hapax.testing import MemoryStore
 
 pytestmark = warnings_fail
-since_3_14 = pytest.mark.skipif(sys.version_info < (3, 14), reason="before Python 3.14, such a module fails to load")
-since_3_15 = pytest.mark.skipif(sys.version_info < (3, 15), reason="Python 3.15 has added frozendict and lazy imports")
-frozendict: Any = getattr(builtins, "frozendict", None)
 Define = Callable[[str], Any]
 
 ORDER = UUID(int=1)
@@ -59,7 +55,7 @@ def receipt(order):
 
 @pytest.fixture
 def define(monkeypatch: pytest.MonkeyPatch) -> Define:
-    """Load a module that has SHOP and more source. Older versions of Python and the linters never see that source."""
+    """Load a module that has SHOP and more source. The linters never see that source."""
 
     def define(source: str) -> ModuleType:
         monkeypatch.setitem(sys.modules, "billing", module := ModuleType("billing"))
@@ -69,7 +65,6 @@ def define(monkeypatch: pytest.MonkeyPatch) -> Define:
     return define
 
 
-@since_3_14
 @pytest.mark.parametrize(
     ("annotation", "value"),
     [
@@ -91,7 +86,6 @@ def test_run_restores_the_classes_beside_an_undefined_name(
     assert repr([tuple(result) for result in results]) == repr([(expected, False), (expected, True)])
 
 
-@since_3_14
 def test_a_local_class_that_only_the_annotation_names(any_client: Any, define: Define, key: str) -> None:
     shop = define("""
 def make():
@@ -106,7 +100,6 @@ def make():
     assert [any_client.run(key, pay).value for _ in range(2)] == [value, value]
 
 
-@since_3_14
 @pytest.mark.parametrize("name", ["UUID", "email.no_such_module.Id"])
 def test_the_decorators(store: MemoryStore, loop: Any, define: Define, name: str) -> None:
     shop = define(f"""
@@ -122,14 +115,12 @@ async def pay_later(order: {name}) -> Receipt: return receipt(order)
     assert shop.runs == [ORDER, ORDER]
 
 
-@since_3_14
 def test_run_with_a_coroutine_function(store: MemoryStore, loop: Any, define: Define) -> None:
     shop, client = define("async def pay(operation: Operation) -> Receipt: return receipt(1)"), store.async_client()
     values = [loop.run_until_complete(client.run("k", shop.pay)).value for _ in range(2)]
     assert (values, shop.runs) == ([shop.Receipt(1, shop.Line(Decimal(5)))] * 2, [1])
 
 
-@since_3_14
 @pytest.mark.parametrize("options", [[], ["key"], ["key", "fingerprint"]], ids=str)
 def test_a_task(store: MemoryStore, define: Define, key: str, options: list[str]) -> None:
     import celery
@@ -146,14 +137,12 @@ def pay(order: UUID) -> Receipt: return receipt(order)
     assert (values, shop.runs) == ([shop.Receipt(ORDER, shop.Line(Decimal(5)))] * 2, [ORDER])
 
 
-@since_3_14
 def test_a_record_from_when_the_annotations_had_quotes(db: redis.Redis, define: Define, key: str) -> None:
     patient(db).run(key, define('def pay(operation: "Operation") -> "Receipt": return receipt(1)').pay)
     shop = define("def pay(operation: Operation) -> Receipt: return receipt(1)")
     assert patient(db).run(key, shop.pay) == (shop.Receipt(1, shop.Line(Decimal(5))), True)
 
 
-@since_3_14
 def test_a_dict_that_a_release_has_stored(db: redis.Redis, define: Define, key: str, tmp_path: Path) -> None:
     shop, release = (
         define("def pay(operation: Operation) -> Receipt: return receipt(1)"),
@@ -165,7 +154,6 @@ def test_a_dict_that_a_release_has_stored(db: redis.Redis, define: Define, key: 
     assert patient(db).run(key, shop.pay) == (stored, True)
 
 
-@since_3_15
 @pytest.mark.parametrize("annotation", ["Path", '"Path"', "Path | UUID"])
 def test_a_lazy_import(store: MemoryStore, define: Define, annotation: str) -> None:
     shop = define(f"lazy from pathlib import Path\ndef pay(operation: Operation) -> {annotation}: return 'a/b'")
@@ -174,7 +162,6 @@ def test_a_lazy_import(store: MemoryStore, define: Define, annotation: str) -> N
     assert store.client().run("k", shop.pay) == (expected, True)
 
 
-@since_3_15
 @pytest.mark.parametrize(
     ("annotation", "value"),
     [
@@ -193,14 +180,12 @@ def test_a_frozendict_comes_back_if_the_annotation_has_it(
     assert [repr(any_client.run(key, shop.pay).value) for _ in range(2)] == [repr(shop.pay(None))] * 2
 
 
-@since_3_15
 @pytest.mark.parametrize("content", [{"a": Decimal(5)}, {"a": 5}, {1: "number", "1": "text"}], ids=str)
 def test_a_frozendict_without_an_annotation_is_a_dict(any_client: Any, key: str, content: dict[Any, Any]) -> None:
     assert repr(any_client.run(key, lambda operation: frozendict(content)).value) == repr(content)
     assert any_client.run(key, never) == (content, True)
 
 
-@since_3_15
 def test_a_frozendict_as_an_argument(store: MemoryStore) -> None:
     runs = []
     pay = store.client().idempotent(key=lambda prices: "k", name="pay", shared_keys=True)(lambda prices: runs.append(1))
@@ -219,7 +204,6 @@ class Cart:
         self.index = frozendict(total=self.total)
 
 
-@since_3_15
 def test_the_fingerprints_of_a_release_that_ignored_a_frozendict(db: redis.Redis, key: str, tmp_path: Path) -> None:
     def pay(cart: Cart, options: object = frozendict(a=1)) -> str:
         return answers.pop()

@@ -5,7 +5,7 @@ import enum
 import itertools
 import random
 import uuid
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import NamedTuple, Union
 from zoneinfo import ZoneInfo
@@ -18,8 +18,8 @@ import hapax
 from hapax._digest import run_fingerprint
 
 SEEDS = range(4)
-ZONES = timezone.utc, ZoneInfo("Europe/Berlin"), ZoneInfo("Asia/Tokyo")
-NOON = datetime(2026, 7, 1, 12, tzinfo=timezone.utc)
+ZONES = UTC, ZoneInfo("Europe/Berlin"), ZoneInfo("Asia/Tokyo")
+NOON = datetime(2026, 7, 1, 12, tzinfo=UTC)
 # There are few values, so that different types often have the same JSON.
 LEAVES = {
     type(None): [None],

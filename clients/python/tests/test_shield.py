@@ -16,8 +16,6 @@ import hapax
 from hapax._server_store import ServerStore
 from hapax.testing import MemoryStore
 
-since_3_11 = pytest.mark.skipif(sys.version_info < (3, 11), reason="asyncio has this since Python 3.11")
-
 
 class Bank:
     """Answers when the test says so."""
@@ -111,7 +109,7 @@ def test_a_cancellation_waits_until_the_value_is_stored(client, db, key, bank, p
         assert caller.cancelled()
         # This blocks the loop, so the value was stored before the caller ended.
         assert hapax.Client(db, timeout=TIMEOUT).run(key, never, mode=mode) == ("receipt", True)
-        assert sys.version_info < (3, 11) or caller.cancelling() == cancellations
+        assert caller.cancelling() == cancellations
 
     assert not caplog.records
 
@@ -142,8 +140,6 @@ def test_a_cancellation_waits_for_the_reply_to_the_store(client, proxy, key, loo
 @pytest.mark.parametrize("eager", [False, True])
 def test_a_cancellation_at_any_turn_of_the_loop(loop, play, eager):
     """It is never lost, and the function either runs to its end or does not begin after it."""
-    if eager and sys.version_info < (3, 12):
-        pytest.skip("eager tasks need Python 3.12")
     client, seen = MemoryStore().async_client(), set()
 
     async def cancel_after(turn):
@@ -255,7 +251,6 @@ def test_an_error_that_nobody_gets_is_logged(client, key, bank, play, caplog):
     assert (record.name, record.exc_info[1]) == ("hapax", bank.error) and key in record.message
 
 
-@since_3_11
 def test_an_outer_timeout_fires_late(client, key, bank, play):
     async def call(timeout):
         with pytest.raises(TimeoutError):
@@ -280,7 +275,7 @@ def test_wait_for_fires_late(client, key, bank, play):
         await bank.has_it.wait()
         caller = asyncio.create_task(asyncio.wait_for(call, 0))
         await bank.answer_late(caller)
-        assert isinstance(caller.exception(), asyncio.TimeoutError) and bank.paid == [key]
+        assert isinstance(caller.exception(), TimeoutError) and bank.paid == [key]
 
 
 @pytest.mark.parametrize("library", ["asyncio", "anyio"])
@@ -293,11 +288,10 @@ def test_a_timeout_inside_ends_the_function(client, key, play, library):
 
     @play
     async def _():
-        with pytest.raises((TimeoutError, asyncio.TimeoutError)):
+        with pytest.raises(TimeoutError):
             await client.run(key, hang, shield=True)
 
 
-@since_3_11
 def test_a_task_group_waits_for_the_function(client, key, bank, play):
     async def call():
         async with asyncio.TaskGroup() as group:
@@ -321,7 +315,7 @@ def test_a_scope_of_anyio_does_not_spin(client, key, bank, loop, play, monkeypat
     async def call(scope):
         with scope:
             await client.run(key, bank.pay, shield=True)
-        assert scope.cancelled_caught and (sys.version_info < (3, 11) or asyncio.current_task().cancelling() == 0)
+        assert scope.cancelled_caught and asyncio.current_task().cancelling() == 0
 
     @play
     async def _():

@@ -27,7 +27,7 @@ from ._scalars import JSON_SCALARS, SCALARS
 from ._signature import annotations_of, signature_of
 
 _JSON = (type(None), bool, int, float, str, list, dict)
-_READ_ONLY = (types.MappingProxyType, *_objects.FROZENDICT)  # they are stored as a dict
+_READ_ONLY = (types.MappingProxyType, frozendict)  # they are stored as a dict
 _BUILT_IN = (*_JSON, tuple, set, frozenset, *_READ_ONLY, *(scalar.kind for scalar in SCALARS.values()))
 _WITHOUT_TEXT = (bytes, bytearray, timedelta)  # plain JSON does not show their encoding or unit
 _LOADERS = {scalar.kind: scalar.load for scalar in SCALARS.values() if scalar.kind not in _WITHOUT_TEXT}
@@ -62,7 +62,7 @@ def return_hint(function: Any) -> Hint:
             annotation = annotations_of(function).get("return", inspect.Signature.empty)
         else:
             annotation = signature_of(function).return_annotation
-    except (ValueError, NameError):  # a function in C has no signature, and a proxy may evaluate annotations itself
+    except ValueError, NameError:  # a function in C has no signature, and a proxy may evaluate annotations itself
         return Hint(Any, {})
     if annotation is inspect.Signature.empty:
         return Hint(Any, {})
@@ -80,8 +80,8 @@ class _Shape:
     """An annotation without strings and aliases. It can contain itself."""
 
     kind: Any = object  # a class, or None for a union of the items
-    items: list["_Shape"] = dataclasses.field(default_factory=list)
-    fields: dict[str, "_Shape"] = dataclasses.field(default_factory=dict)
+    items: list[_Shape] = dataclasses.field(default_factory=list)
+    fields: dict[str, _Shape] = dataclasses.field(default_factory=dict)
     fixed: bool = False  # a tuple has one element for each item
 
 
@@ -124,7 +124,7 @@ class Annotation:
     def names(self, kind: type) -> bool:
         """Whether the annotation promises that an object of this class comes back as one."""
         if kind in self._named and kind in _BUILT_IN:
-            return kind not in _objects.FROZENDICT  # `with_subclasses` restores it from plain JSON
+            return kind is not frozendict  # `with_subclasses` restores it from plain JSON
         return bool(_objects.has_fields(kind) or _objects.scalar_base(kind)) and self.knows(kind)
 
     def class_finder(self) -> Callable[[str], type]:
@@ -190,7 +190,7 @@ class Annotation:
             for kind in self._classes
         )
 
-    def _copy(self) -> "Annotation":
+    def _copy(self) -> Annotation:
         """Each call needs its own, because `knows` adds the subclasses that it meets."""
         copy = Annotation.__new__(Annotation)
         vars(copy).update(vars(self), _shapes=self._shapes.copy(), _classes=self._classes.copy())
@@ -201,7 +201,7 @@ class Annotation:
         if isinstance(annotation, typing.ForwardRef):
             module = sys.modules.get(annotation.__forward_module__ or "")
             names = vars(module) if module else names
-            # Python 3.14 makes one ForwardRef of `Receipt | Undefined`, in which Receipt has a made-up name.
+            # Python makes one ForwardRef of `Receipt | Undefined`, in which Receipt has a made-up name.
             if made_up := getattr(annotation, "__extra_names__", None):
                 names = collections.ChainMap[str, Any](made_up, typing.cast(Any, names))
             annotation = annotation.__forward_arg__
@@ -284,7 +284,7 @@ def _choices(annotation: Any, names: Names) -> list[Hint] | None:
         found = [_evaluate(annotation, names)]
     elif annotation is None:
         found = [type(None)]
-    elif origin in (typing.Union, types.UnionType):
+    elif origin is typing.Union:
         found = list(arguments)
     elif origin is typing.Literal:
         found = [type(value) for value in arguments]
@@ -338,7 +338,7 @@ def _field_hints(kind: Any, outer: Names, undefined: list[type]) -> dict[str, Hi
         names = collections.ChainMap[str, Any]({base.__name__: base, "Self": kind}, module, typing.cast(Any, outer))
         try:
             annotations = inspect.get_annotations(base)
-        except Exception:  # Python 3.14 evaluates annotations here
+        except Exception:  # Python evaluates annotations here
             annotations = annotations_of(base)
             undefined.append(base)
         hints |= {name: Hint(annotation, names) for name, annotation in annotations.items()}

@@ -27,7 +27,7 @@ class Fingerprint(NamedTuple):
     marks: Marks = NO_MARKS
 
     @classmethod
-    def of(cls, value: object, other: OtherEncoder | None = None) -> "Fingerprint":
+    def of(cls, value: object, other: OtherEncoder | None = None) -> Fingerprint:
         return cls(run_fingerprint(value, other), lambda: [run_fingerprint(value, other, released=True)])
 
     def others(self) -> list[str]:
@@ -90,7 +90,7 @@ class Call:
         last = (tuple(names[start:]) for start in range(len(names)))
         yield from dict.fromkeys(itertools.chain(itertools.islice(subsets, _MAX_SUBSETS), last))
 
-    def as_released(self) -> "Call":
+    def as_released(self) -> Call:
         """The call as v0.4 and earlier releases saw it. Raise TypeError or ValueError if they refused it."""
         return Call(self._bound, self._receiver, self._other, released=True)
 
@@ -103,7 +103,7 @@ class Call:
             return name not in self.json or self.json[name] == self._canonical(
                 _VARIABLE.get(parameter.kind, parameter.default)
             )
-        except (TypeError, ValueError):  # it has no default, or one that cannot be encoded
+        except TypeError, ValueError:  # it has no default, or one that cannot be encoded
             return False
 
 

@@ -33,7 +33,7 @@ class End(NamedTuple):
         return f"{_END_PREFIX} {self.how} {self.nesting} {self.task_id}".encode()
 
     @classmethod
-    def decode(cls, result: bytes | None) -> "End | None":
+    def decode(cls, result: bytes | None) -> End | None:
         match (result or b"").decode(errors="replace").split(" ", 3):
             case [prefix, how, nesting, task_id] if prefix == _END_PREFIX and nesting.isdecimal():
                 return cls(how, int(nesting), task_id)

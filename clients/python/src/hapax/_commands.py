@@ -4,7 +4,7 @@ import math
 import re
 import secrets
 from collections.abc import Awaitable, Callable
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 
 from redis.exceptions import NoPermissionError, ResponseError
 
@@ -16,7 +16,6 @@ from ._runner import Runner
 from ._server_store import ServerStore
 
 Text = str | bytes
-T = TypeVar("T")
 
 
 class Begun(NamedTuple):
@@ -49,7 +48,7 @@ class Backend(NamedTuple):
     runner: Runner
 
     @classmethod
-    def on(cls, connection: Connection) -> "Backend":
+    def on(cls, connection: Connection) -> Backend:
         store, timeout_ms = ServerStore(connection), connection.timeout_s * 1000
         return cls(connection, Runner(store, timeout_ms, connection.is_async, connection.reserved, connection.group_of))
 
@@ -85,7 +84,7 @@ class Commands:
     def _runner(self) -> Runner:
         return self._backend.runner
 
-    async def _retry(self, key: Text, step: Callable[[], Awaitable[T]], repeatable: bool = True) -> T:
+    async def _retry[T](self, key: Text, step: Callable[[], Awaitable[T]], repeatable: bool = True) -> T:
         try:
             return await self._connection.retry(step, repeatable)
         except StoreUnavailable as error:
@@ -153,7 +152,7 @@ class Commands:
 
         try:
             first: bytes = (await connection.retry(ask))[0]
-        except (ResponseError, IndexError):  # the command has no keys, or RUN will report what is wrong with it
+        except ResponseError, IndexError:  # the command has no keys, or RUN will report what is wrong with it
             return b""
         tagged = re.match(rb"[^{]*(\{[^}]+\})", first)
         return tagged[1] if tagged else b"{" + first + b"}"

@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import Any
 
 import redis
 import redis.asyncio
@@ -27,8 +27,6 @@ from . import _clock
 from ._errors import StoreUnavailable
 from ._slots import Address, Group, Run, SlotMap, slot_of
 from ._timeout import STEP_S, GiveUp, LoopTimeout, wait_readable
-
-T = TypeVar("T")
 
 _NOT_LEADING = ("READONLY", "MASTERDOWN", "CLUSTERDOWN", "MOVED", "TRYAGAIN")
 _NOT_LEADING_TYPES = (
@@ -53,7 +51,7 @@ NEEDS_CLUSTER = "this node has only a part of the keys, or does not lead: give H
 _encoder: Any = redis.connection.Encoder("utf-8", "strict", False)  # type: ignore[attr-defined, no-untyped-call]
 
 
-def block(coroutine: Coroutine[Any, Any, T]) -> T:
+def block[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never suspends."""
     try:
         coroutine.send(None)
@@ -265,14 +263,14 @@ class Connection:
             await self._discard_all(idle)
         raise reply
 
-    async def retry(self, step: Callable[[], Awaitable[T]], repeatable: bool = True) -> T:
+    async def retry[T](self, step: Callable[[], Awaitable[T]], repeatable: bool = True) -> T:
         """Retry a step until a leader answers. Raise StoreUnavailable after the timeout."""
         try:
             return await self._retry(step, repeatable, self.timeout_s)
         except Unanswered as error:
             raise StoreUnavailable(f"the Hapax server did not answer: {error}") from error
 
-    async def _retry(self, step: Callable[[], Awaitable[T]], repeatable: bool, limit_s: float) -> T:
+    async def _retry[T](self, step: Callable[[], Awaitable[T]], repeatable: bool, limit_s: float) -> T:
         """Retry a step for up to `limit_s`. In a long outage, give up after two tries, so that workers stay free."""
         deadline = _clock.now_s() + limit_s
         pause_s, tries = 0.005, 0

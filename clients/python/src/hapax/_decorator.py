@@ -71,7 +71,7 @@ class Decorated:
         def earlier() -> Iterator[str]:
             try:
                 versions = [call.as_released(), call]
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 versions = [call]
             for without in call.additions():
                 if len(call.values) == len(call.parameters) and len(versions) > 1:  # v0.3 counted `self` too

@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Callable
 from dataclasses import dataclass
 from fractions import Fraction
-from typing import Any, TypeVar
+from typing import Any
 
 from redis.exceptions import ResponseError
 
@@ -54,9 +54,6 @@ class _Dedup(_Record):
     result: bytes | None = None
 
 
-R = TypeVar("R", bound=_Record)
-
-
 class Records:
     """Its clock stands still, unless `now_ms` is changed. It is not safe for threads."""
 
@@ -73,7 +70,7 @@ class Records:
             raise NotImplementedError(f"a MemoryStore has no {command.decode().replace('_', ' ')}: use a server")
         return handler(key, *arguments)
 
-    def _find(self, key: bytes, kind: type[R]) -> R | None:
+    def _find[R: _Record](self, key: bytes, kind: type[R]) -> R | None:
         record = self._records.get(key)
         if not record or record.expires_ms <= self.now_ms:
             return None

@@ -9,7 +9,7 @@ import inspect
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from . import _django
@@ -72,13 +72,13 @@ class Reconciler:
         self._function, self._encode, self._is_async = function, encode, is_async
         self._check: Callable[[str], None] = lambda label: None
 
-    def checking(self, check: Callable[[str], None]) -> "Reconciler":
+    def checking(self, check: Callable[[str], None]) -> Reconciler:
         """Return a reconciler that first passes the attempt's label to `check`, whose error the caller gets."""
         other = copy.copy(self)
         other._check = check
         return other
 
-    def encoding(self, encode: Callable[[Happened], bytes]) -> "Reconciler":
+    def encoding(self, encode: Callable[[Happened], bytes]) -> Reconciler:
         """Return a reconciler that stores its verdicts in another way."""
         other = copy.copy(self)
         other._encode = encode
@@ -87,7 +87,7 @@ class Reconciler:
     async def ask(self, spec: Spec, seen: Record, limit_ms: float) -> Resolution:
         """Only a clear verdict counts. An exception or silence means that the reconciler does not know."""
         self._check(seen.label)
-        started = datetime.fromtimestamp(seen.claimed_at_unix_ms / 1000, timezone.utc)
+        started = datetime.fromtimestamp(seen.claimed_at_unix_ms / 1000, UTC)
         attempt = Unresolved(spec.id, seen.fence, started, without_marks(seen.label))
         answer: asyncio.Future[object] | concurrent.futures.Future[object]
         threads: list[threading.Thread] = []

@@ -67,7 +67,7 @@ class Renewers:
         for renewer in list(self._by_group.values()):
             await renewer.close()
 
-    def _renewer_of(self, job: Job) -> "Renewer":
+    def _renewer_of(self, job: Job) -> Renewer:
         group = self._group_of(job.key), math.frexp(job.limit_ms)[1]
         return self._by_group.get(group) or self._by_group.setdefault(
             group, Renewer(self._is_async, self._context, self._renewer_of)
@@ -77,7 +77,7 @@ class Renewers:
 class Renewer:
     """Runs jobs in one thread, which exists only while there are jobs. The thread runs inside `context`."""
 
-    def __init__(self, is_async: bool, context: ThreadContext, renewer_of: Callable[[Job], "Renewer"]) -> None:
+    def __init__(self, is_async: bool, context: ThreadContext, renewer_of: Callable[[Job], Renewer]) -> None:
         self._is_async, self._context, self._renewer_of = is_async, context, renewer_of
         # A greenlet would renew nothing while a function computes, or blocks in C. So take a real thread.
         self._gevent = gevent_monkey()

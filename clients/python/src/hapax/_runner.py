@@ -65,10 +65,10 @@ class _Process:
     """
 
     renewer: Renewers
-    open: dict[str, "Attempt"] = dataclasses.field(default_factory=dict)  # by key, the attempts that guard it
+    open: dict[str, Attempt] = dataclasses.field(default_factory=dict)  # by key, the attempts that guard it
     active: set[object] = dataclasses.field(default_factory=set)  # claiming, working, or in the backlog
-    noting: set["Attempt"] = dataclasses.field(default_factory=set)  # their notes for the operator are not sent yet
-    backlog_bytes: dict["Attempt", int] = dataclasses.field(default_factory=dict)
+    noting: set[Attempt] = dataclasses.field(default_factory=set)  # their notes for the operator are not sent yet
+    backlog_bytes: dict[Attempt, int] = dataclasses.field(default_factory=dict)
 
 
 class Runner:
@@ -117,7 +117,7 @@ class Runner:
             await begun.release()
         return False
 
-    async def begin(self, spec: Spec, reconciler: Reconciler | None = None) -> "Attempt | Replay":
+    async def begin(self, spec: Spec, reconciler: Reconciler | None = None) -> Attempt | Replay:
         """Claim an operation. After an Attempt, do the work, and then call its `store`, `end` or `fail`."""
         wait_end = _clock.now_ms() + spec.options.wait_ms
         self.process.renewer.resume()
@@ -191,7 +191,7 @@ class Attempt:
         self._failure: Exception | None = None  # of the last call
         self._renewal: Job | None = None
 
-    async def begin(self) -> "Attempt | Replay | None":
+    async def begin(self) -> Attempt | Replay | None:
         """Claim the operation. Return None if a slow claim has taken over from work that runs in this process."""
         process, machine = self._runner.process, self._machine
         process.active.add(self)

@@ -28,7 +28,7 @@ def _dump_moment(value: datetime | time) -> str:
 
 def _load_moment(kind: type[datetime] | type[time], text: str) -> datetime | time:
     iso, _, zone = text.removesuffix(" fold").removesuffix("]").partition("[")
-    value = kind.fromisoformat(iso.replace("Z", "+00:00"))  # Python 3.10 does not know the Z
+    value = kind.fromisoformat(iso)
     return value.replace(tzinfo=ZoneInfo(zone) if zone else value.tzinfo, fold=int(text.endswith(" fold")))
 
 

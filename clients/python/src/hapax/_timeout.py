@@ -2,7 +2,6 @@
 
 import asyncio
 import math
-import sys
 import time
 from collections.abc import Callable, Coroutine
 from typing import Any
@@ -42,7 +41,7 @@ class LoopTimeout:
         task = asyncio.current_task()
         assert task
         self._task = task
-        self._cancellations = task.cancelling() if sys.version_info >= (3, 11) else 0
+        self._cancellations = task.cancelling()
         self._timer = task.get_loop().call_later(self._step_s, self._step)
 
     def _step(self) -> None:
@@ -65,7 +64,7 @@ class LoopTimeout:
             self._asking.cancel()
         if self._steps < self._max_steps:
             return
-        if sys.version_info >= (3, 11) and self._task.uncancel() > self._cancellations:
+        if self._task.uncancel() > self._cancellations:
             return  # another task has cancelled this one too
         if kind is asyncio.CancelledError:
             raise TimeoutError

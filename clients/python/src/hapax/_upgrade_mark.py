@@ -58,7 +58,7 @@ async def _write_mark(client: Commands, mark: Spec) -> bool:
         if isinstance(attempt := await client._runner.begin(mark), Attempt):
             await attempt.store(MARK)
             return True
-    except (InProgress, KeyReused, OutcomeUnknown, OwnershipLost):
+    except InProgress, KeyReused, OutcomeUnknown, OwnershipLost:
         pass
     except NotRecorded as error:
         raise StoreUnavailable(f"the upgrade mark at {mark.key!r} is not stored yet") from error

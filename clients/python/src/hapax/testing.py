@@ -53,7 +53,7 @@ class MemoryStore:
         return client
 
     @contextlib.contextmanager
-    def patch(self) -> Iterator["MemoryStore"]:
+    def patch(self) -> Iterator[MemoryStore]:
         """In this block, every client of this process uses this store in place of its server.
 
         That includes the clients of functions, views and tasks that were decorated before. In a TestCase:
