@@ -33,7 +33,7 @@ venv() {
 }
 
 # What the tests need beside the packages of versions.txt. The versions of requirements/test.txt are upper limits for
-# these, because some of those versions refuse the oldest Python.
+# these, because some of those versions may refuse the oldest frameworks.
 extras='django-cors-headers|flask-cors|gunicorn|httptools|httpx|psycopg2-binary|pytest|pytest-xdist|python-multipart'
 extras+='|setuptools|uvloop|Flask-JWT-Extended'
 
@@ -43,7 +43,7 @@ venv_at() {
 	runtime=$("$tools/runtime.sh" "$1" python) && rows=$("$tools/versions.sh" "$1" pypi) || return
 	pins=$(echo "${rows// /==}" && sed -nE "s/^($extras)==/\1<=/p" "$here/requirements/test.txt")
 	case $1 in
-	newest) pins+=$'\n'$(grep '^mcp==' "$here/requirements/test.txt") ;; # it refuses the oldest pydantic
+	newest) pins+=$'\n'$(grep '^mcp==' "$here/requirements/test.txt") ;; # it refuses the oldest Starlette
 	latest) pins=$(tr '<' = <<<"$pins" | cut -d = -f 1 && echo mcp && date '+# %F') ;; # a new venv each day
 	esac
 	install "$1" "$runtime/python" "$pins"
@@ -66,12 +66,19 @@ test-at)
 	cd "$here"
 	PATH=$postgresql:$PATH TRIAL_SEEDS=${TRIAL_SEEDS:-3} "$python" -m pytest -q -n3 --dist=worksteal "${@:3}"
 	;;
-test-across) # what one end has stored replays at the other
+test-across) # what one end has stored replays at the other, and so does what v0.14 has stored on Python 3.10
 	python=$(venv test)
 	oldest=$(venv_at oldest)
 	newest=$(venv_at newest)
+	# v0.14 is the last release for Python 3.10. Its own script installs the oldest versions that it has promised.
+	release=$(mktemp -d)
+	trap 'rm -rf "$release"' EXIT
+	commit=$(grep -oE 'v0\.14 is `[0-9a-f]+' "$here/../../CHANGELOG.md" | cut -d '`' -f 2)
+	git -C "$here/../.." archive "$commit" clients/python tools | tar -x -C "$release"
+	released=$("$release/clients/python/check.sh" which oldest)
 	cd "$here"
-	OLDEST_PYTHON=$oldest NEWEST_PYTHON=$newest "$python" -m pytest -q tests/across_ends.py
+	OLDEST_PYTHON=$oldest NEWEST_PYTHON=$newest RELEASED_PYTHON=$released RELEASED_SOURCE=$release/clients/python/src \
+		"$python" -m pytest -q tests/across_ends.py
 	;;
 test-workflows)
 	python=$(venv workflows)

@@ -1,4 +1,7 @@
-"""Records that one end of tools/versions.txt has stored replay at the other. `check.sh test-across` runs this file."""
+"""Records that one end of tools/versions.txt has stored replay at the other. `check.sh test-across` runs this file.
+
+The end "released" is the package of v0.14 on Python 3.10, with the oldest frameworks that it has promised.
+"""
 
 import json
 import os
@@ -38,10 +41,13 @@ def answers(end: str, server: Server, text: str, source: str = "") -> dict[str, 
     """Run `source` or release_program.py at this end. Whatever runs in it returns `text`."""
     program = ["-c", source] if source else [PACKAGE / "tests/release_program.py"]
     command = [os.environ[f"{end.upper()}_PYTHON"], *program, str(server.port), text]
-    return json.loads(subprocess.check_output(command, env={**os.environ, "PYTHONPATH": str(PACKAGE / "src")}))
+    package = os.environ["RELEASED_SOURCE"] if end == "released" else str(PACKAGE / "src")
+    return json.loads(subprocess.check_output(command, env={**os.environ, "PYTHONPATH": package}))
 
 
-@pytest.mark.parametrize(("first", "second"), [("oldest", "newest"), ("newest", "oldest")])
+@pytest.mark.parametrize(
+    ("first", "second"), [("oldest", "newest"), ("newest", "oldest"), ("released", "newest"), ("newest", "released")]
+)
 def test_a_retry_gets_the_same_at_either_end(first: str, second: str, tmp_path: Path) -> None:
     """A retry may change a record, as when it runs after a failure. So each of the two retries has its own server."""
     retries = {}
@@ -49,7 +55,7 @@ def test_a_retry_gets_the_same_at_either_end(first: str, second: str, tmp_path: 
         with Server(tmp_path / end) as server:
             answers(first, server.ready(), "stored")
             retries[end] = answers(end, server, "run again")
-    if second == "oldest":  # Celery 5.2 does not know the type tags of 5.3, in a stored value as in a message
+    if second == "released":  # Celery 5.2 does not know the type tags of 5.3, in a stored value as in a message
         assert retries[second].pop(TAGGED) == "['stored', {'__type__': 'decimal', '__value__': '1.10'}]"
         assert retries[first].pop(TAGGED) == "['stored', Decimal('1.10')]"
     assert retries[second] == retries[first]
@@ -59,7 +65,7 @@ def test_a_retry_gets_the_same_at_either_end(first: str, second: str, tmp_path: 
 
 def test_the_fingerprints_that_an_upgrade_changes_and_their_ways_out(tmp_path: Path) -> None:
     with Server(tmp_path) as server:
-        answers("oldest", server.ready(), "stored", FRAGILE)
+        answers("released", server.ready(), "stored", FRAGILE)
         retries = answers("newest", server, "run again", FRAGILE)
     assert [retries[key] for key in ("lambda", "enum")] == ["key-reused"] * 2
     assert [retries[key] for key in ("name", "value", "packed")] == ["stored"] * 3
