@@ -9,7 +9,7 @@ import pytest
 from kit import ROOT, since
 
 
-@since("pydantic", "2.12", "the SDK of MCP")
+@since("starlette", "0.49.1", "the SDK of MCP")
 def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
     from mcp import Client
 

@@ -101,7 +101,6 @@ def test_a_job_that_outlasts_the_consumer_timeout_ends_its_worker(rabbitmq, pack
 
 
 @nightly
-@since("celery", "5.3", "broker_channel_error_retry")
 def test_a_worker_that_reconnects_finishes_such_a_job_once(rabbitmq, package, tmp_path):
     events = Events(run(outlasting(reconnects=True), tmp_path / "hapax", rabbitmq, package))
     assert [one.job for one in events.of("effect")] == ["job", "job+"]

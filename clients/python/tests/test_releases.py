@@ -7,7 +7,7 @@ import sys
 
 import pytest
 import redis
-from kit import ROOT, Server, has
+from kit import ROOT, Server
 
 RELEASES = sorted(ROOT.glob("internal/testkit/releases/testdata/*/python.json"))
 assert RELEASES
@@ -25,7 +25,5 @@ def test_records_of_a_release(file, tmp_path):
         program = [sys.executable, ROOT / "clients/python/tests/release_program.py", str(server.port), "run again"]
         env = {**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")}
         got = json.loads(subprocess.check_output(program, env=env))
-    if not has("kombu", "5.3"):  # the record has a Decimal with the type tag of 5.3, which Celery 5.2 cannot read
-        frozen["Answers"].pop("celery with a tagged value", None)
     frozen["Answers"].pop("name hapax.SharedKeysWarning", None)  # that mistake is a TypeError now
     assert {question: got.get(question) for question in frozen["Answers"]} == frozen["Answers"]

@@ -11,7 +11,7 @@ def nesting_of(request: Any) -> int:
 
 
 def send_nesting(signature: Any, nesting: int) -> None:
-    """Tell the task that inherits the id how many tasks it has replaced. Celery 5.2 counts, but does not send it."""
+    """Tell the task that inherits the id how many tasks it has replaced, also at the end of a chain or a chord."""
     match signature.get("subtask_type"):
         case "chain":
             for last in signature["kwargs"]["tasks"][-1:]:

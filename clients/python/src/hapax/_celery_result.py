@@ -102,7 +102,7 @@ def celery_can_send(kind: type) -> bool:
 def _json_can_carry(kind: type) -> bool:
     # Return whether Celery's JSON can encode this class.
     #
-    # That includes the types of kombu's register_type, and Django's lazy text. Celery 5.2 has neither.
+    # That includes the types of kombu's register_type, and Django's lazy text.
     registered = (*getattr(celery_json, "_encoders", ()), *getattr(celery_json, "textual_types", ()))
     return hasattr(kind, "__json__") or issubclass(kind, registered)
 

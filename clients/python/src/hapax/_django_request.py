@@ -23,13 +23,6 @@ def plain(request: Any) -> Any:
     return getattr(request, "_request", request)
 
 
-def copy_of(request: Any) -> Any:
-    """In Django 4.2.0, `copy` leaves out the attributes that cannot be pickled, such as `environ`."""
-    twin = copy.copy(request)
-    vars(twin).update(vars(request) | vars(twin))
-    return twin
-
-
 def describe(request: Any) -> Request:
     """Describe it as the middleware for WSGI or ASGI would, so that they share their records."""
     meta, scope = request.META, getattr(request, "scope", {})
@@ -140,6 +133,6 @@ def _api_view(request: Any) -> Any:
     view = match.func.cls(**match.func.initkwargs)
     view.action_map = getattr(match.func, "actions", {})
     # With a copy, the view's own authentication does not take the user of a token for that of a session.
-    view.setup(_rewind(copy_of(request)), *match.args, **match.kwargs)
+    view.setup(_rewind(copy.copy(request)), *match.args, **match.kwargs)
     view.request = view.initialize_request(view.request, *match.args, **match.kwargs)
     return view

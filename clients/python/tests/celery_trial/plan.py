@@ -115,7 +115,6 @@ def _draw_for_rabbitmq(plan, chance):
     for job in chance.sample([job for job in plan.jobs[:10] if not job.fault], chance.randint(0, 2)):
         job.fault, job.copies, job.after_effect = "cut", 1, chance.random() < 0.6
         job.canvas = chance.choice(["", "chain", "link", "chord", "link_error", "replace"])
-    # A cut during an overrun gives that job a second delivery, perhaps in only one of the two runs. And Celery 5.2
-    # forgets the time limit when it reconnects.
+    # A cut during an overrun gives that job a second delivery, perhaps in only one of the two runs.
     if any(job.fault == "cut" for job in plan.jobs):
         plan.jobs = [job for job in plan.jobs if job.fault != "overrun"]
