@@ -55,6 +55,7 @@ def test_a_retry_gets_the_same_at_either_end(first: str, second: str, tmp_path: 
         with Server(tmp_path / end) as server:
             answers(first, server.ready(), "stored")
             retries[end] = answers(end, server, "run again")
+    retries.get("released", {}).pop("name hapax.SharedKeysWarning", None)  # that mistake is a TypeError now
     if second == "released":  # Celery 5.2 does not know the type tags of 5.3, in a stored value as in a message
         assert retries[second].pop(TAGGED) == "['stored', {'__type__': 'decimal', '__value__': '1.10'}]"
         assert retries[first].pop(TAGGED) == "['stored', Decimal('1.10')]"
