@@ -11,7 +11,7 @@ from uuid import UUID
 
 import pytest
 import redis
-from kit import never, patient, warnings_fail
+from kit import never, patient, since, warnings_fail
 from released import import_release
 
 import hapax
@@ -121,6 +121,7 @@ def test_run_with_a_coroutine_function(store: MemoryStore, loop: Any, define: De
     assert (values, shop.runs) == ([shop.Receipt(1, shop.Line(Decimal(5)))] * 2, [1])
 
 
+@since("celery", "5.7", "a task with an undefined name in its annotations")
 @pytest.mark.parametrize("options", [[], ["key"], ["key", "fingerprint"]], ids=str)
 def test_a_task(store: MemoryStore, define: Define, key: str, options: list[str]) -> None:
     import celery
