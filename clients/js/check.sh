@@ -41,7 +41,7 @@ enter() {
 	mkdir -p "$root/bin"
 	copy=$(mktemp -d "$root/bin/js-$1.XXXXXX")
 	copies+=("$copy")
-	cp -R "$here"/{src,test,example,build.mjs,package.json,package-lock.json,README.md,LICENSE} "$copy"
+	cp -R "$here"/{src,test,example,build.mjs,tsconfig.json,package.json,package-lock.json,README.md,LICENSE} "$copy"
 	ln -s "$modules" "$copy/node_modules"
 	cd "$copy"
 	npm run --silent pretest

@@ -18,7 +18,7 @@ function buildRelease(release) {
   const input = execFileSync('git', ['archive', `${commit}:clients/js/src`], { cwd: root, maxBuffer: 1 << 26 });
   execFileSync('tar', ['-x', '-C', dir], { input });
   for (const name of ['value', 'digest', 'options', 'stored']) {
-    const compilerOptions = { module: 'commonjs', target: 'es2022' };
+    const compilerOptions = { module: 'commonjs', target: 'es2025' };
     const { outputText } = ts.transpileModule(readFileSync(`${dir}/${name}.ts`, 'utf8'), { compilerOptions });
     writeFileSync(`${dir}/${name}.js`, outputText);
   }

@@ -17,8 +17,8 @@ try {
   // Inside the package, its name resolves to its own exports.
   const files = ['usage.mts', 'usage.cts'];
   for (const file of files) cpSync('test/testdata/usage.ts', `${cwd}/${file}`);
-  const flags = ['--noEmit', '--strict', '--skipLibCheck', '--module', 'nodenext', '--types', 'node'];
-  node('node_modules/typescript/bin/tsc', ...flags, ...files);
+  const flags = ['--ignoreConfig', '--noEmit', '--strict', '--skipLibCheck', '--module', 'nodenext', '--types', 'node'];
+  node('node_modules/typescript7/bin/tsc', ...flags, ...files);
 } finally {
   rmSync(cwd, { recursive: true });
 }

@@ -18,6 +18,6 @@ function versionOf(name) {
   return alias ? alias + (ofEnd[name] === 'latest' ? major : ofEnd[name]) : ofEnd[name];
 }
 
-const names = Object.keys(pinned).filter((name) => !/eslint|prettier|^@types\//.test(name));
+const names = Object.keys(pinned).filter((name) => !/eslint|prettier|^@types\/express/.test(name));
 const dependencies = Object.fromEntries(names.map((name) => [name, versionOf(name)]));
 console.log(JSON.stringify({ private: true, dependencies }, undefined, 2));
