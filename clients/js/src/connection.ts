@@ -99,7 +99,6 @@ export class Connection {
       }
     } finally {
       if (hasFailed) copies.revoke();
-      else copies.recycle();
     }
   }
 

@@ -14,7 +14,7 @@ export function parseJSON(bytes: Uint8Array): unknown {
   // The first test must stay, for compatibility: earlier releases read 1e400 as text only if the document has 16 digits in
   // a row somewhere, even in a string.
   if (!sixteenDigits.test(text) || isWrittenAs(value, text)) return value;
-  // Node 20 does not show a reviver the digits of a number. So a long integer is first turned into a string.
+  // A long integer is first turned into a string. A reviver could read its digits, but takes up to twice as long.
   // A random prefix tells that string from the strings of the value.
   const mark = randomUUID();
   let [marked, copied] = ['', 0];
@@ -35,7 +35,7 @@ function isWrittenAs(value: unknown, text: string): boolean {
   }
 }
 
-/** Replaces each marked text with its bigint, in place. A reviver takes several times as long. */
+/** Replaces each marked text with its bigint, in place. */
 function withBigints(value: unknown, mark: string): unknown {
   if (typeof value === 'string') return value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value;
   if (typeof value !== 'object' || value === null) return value;

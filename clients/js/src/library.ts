@@ -1,7 +1,6 @@
 // The differences between ioredis and node-redis, and between their clients for one server, Sentinel and a cluster.
 // node-redis also has a pool.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { setMaxListeners } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import type { Copies } from './copies.js';
 import { slotOf } from './slots.js';
@@ -262,7 +261,6 @@ export class Library {
     }
     // The signal closes the sockets. destroy() leaves the one open on which node-redis waits for a node that hangs.
     const sockets = new AbortController();
-    setMaxListeners(0, sockets.signal); // each try to connect adds a listener, and Node 20 would warn of the eleventh
     const closable = (options?: SocketOptions, more?: object) => ({
       ...options,
       socket: { ...options?.socket, signal: sockets.signal, ...more },
@@ -293,9 +291,7 @@ export class Library {
 
   /** Closes a duplicate. */
   close(): void {
-    new Promise((resolve) => resolve(this.#sockets ? this.#redis.destroy() : this.#redis.disconnect(false))).catch(
-      ignore,
-    );
+    Promise.try(() => (this.#sockets ? this.#redis.destroy() : this.#redis.disconnect(false))).catch(ignore);
     this.#sockets?.abort();
   }
 }

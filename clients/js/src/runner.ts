@@ -13,8 +13,7 @@ const causeWaitMs = 100;
 interface Guarded {
   attempt: Attempt;
   /** Exists only if another attempt of this process waits for the key. */
-  freed?: Promise<void>;
-  free?: () => void;
+  freed?: PromiseWithResolvers<void>;
 }
 
 /**
@@ -51,8 +50,7 @@ export class Runner implements Host {
     for (let here; (here = this.#open.get(options.key));) {
       if (here.attempt.options.fingerprint !== options.fingerprint) return { state: 'conflict' };
       const [guarded, leftMs] = [here, waitEnd - this.clock.now()];
-      if (leftMs > 0)
-        await within(this.clock, leftMs, (guarded.freed ??= new Promise((resolve) => (guarded.free = resolve))));
+      if (leftMs > 0) await within(this.clock, leftMs, (guarded.freed ??= Promise.withResolvers()).promise);
       if (leftMs <= 0 || callerLeft?.()) return { state: 'running' };
     }
     if (isEnding()) throw new StoreUnavailableError('No operation begins while the process ends', detailsOf(options));
@@ -104,7 +102,7 @@ export class Runner implements Host {
     const guarded = this.#open.get(attempt.options.key);
     if (guarded?.attempt !== attempt) return;
     this.#open.delete(attempt.options.key);
-    guarded.free?.();
+    guarded.freed?.resolve();
   }
 
   /**

@@ -63,9 +63,9 @@ export class MemoryStore implements RedisLike {
 
   /** The client sends its commands here. */
   sendCommand(command: Bytes[]): Promise<unknown> {
-    return new Promise((resolve) => {
+    return Promise.try(() => {
       this.hapaxClock.advance(0); // after a jump of fake time, living owners renew their leases first
-      resolve(withBuffers(this.#execute(command.map((word) => Buffer.from(word).toString('latin1')))));
+      return withBuffers(this.#execute(command.map((word) => Buffer.from(word).toString('latin1'))));
     });
   }
 

@@ -28,9 +28,6 @@ export function isBefore(name, version) {
 /** The reason to skip a test that gives node-redis a prefix, or false. */
 export const lacksKeyPrefix = isBefore('redis', '6.1.0') && 'node-redis 6.0 has no keyPrefix';
 
-/** The reason to skip a test in which a timer clears itself under fake timers, or false. */
-export const hasBrokenFakeTimers = process.version.startsWith('v20.12.') && "Node 20.12's fake timers then throw";
-
 /** Returns a program of the manual, with an import that the installed ioredis has. */
 export const forInstalledIoredis = (program) =>
   Redis.Redis ? program : program.replace('import { Redis }', 'import Redis');
@@ -133,8 +130,8 @@ export async function eventually(check) {
 
 /** A promise with its `resolve`. */
 export function gate() {
-  let open;
-  return Object.assign(new Promise((resolve) => (open = resolve)), { open });
+  const { promise, resolve } = Promise.withResolvers();
+  return Object.assign(promise, { open: resolve });
 }
 
 /**

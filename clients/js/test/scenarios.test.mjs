@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import { MemoryStore } from '@hapaxkv/client/testing';
 import { newToken } from '../dist/commands.js';
 import { Machine } from '../dist/machine.js';
-import { hasBrokenFakeTimers } from './kit.mjs';
 
 const folder = new URL('../../../conformance/testdata/scenarios/', import.meta.url);
 const files = readdirSync(folder).filter((name) => name.endsWith('.json'));
@@ -140,4 +139,4 @@ async function play(t, { terms, steps }) {
 
 // A MemoryStore ignores GRACE.
 for (const scenario of files.filter((name) => name !== 'grace.json').flatMap(read))
-  test(`in a MemoryStore: ${scenario.name}`, { skip: hasBrokenFakeTimers }, (t) => play(t, scenario));
+  test(`in a MemoryStore: ${scenario.name}`, (t) => play(t, scenario));

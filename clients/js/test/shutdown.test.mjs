@@ -34,7 +34,7 @@ async function stop(t, kind, options) {
   await Promise.all([cut, program.says(/ready to stop/)]);
   program.child.kill('SIGTERM');
   const passTimeUntil = async (text) => {
-    const said = program.says(new RegExp(`${text}.*${JSON.stringify(key).replace(/[^\w" :-]/g, '\\$&')}`));
+    const said = program.says(new RegExp(`${text}.*${RegExp.escape(JSON.stringify(key))}`));
     const timer = setInterval(() => appendFileSync(clockFile, '.'), 20);
     await said.finally(() => clearInterval(timer));
   };

@@ -12,7 +12,6 @@ import {
   StoreUnavailableError,
 } from '@hapaxkv/client';
 import { MemoryStore, withOperation } from '@hapaxkv/client/testing';
-import { hasBrokenFakeTimers } from './kit.mjs';
 
 const dayMs = 86_400_000;
 const never = () => assert.fail('this must not run');
@@ -23,7 +22,7 @@ const counter =
 
 /** Fake timers stand still, so a call that needed one would never end. */
 function withFakeTimers(name, check) {
-  test(name, { skip: hasBrokenFakeTimers }, (t) => {
+  test(name, (t) => {
     t.mock.timers.enable();
     return check(new MemoryStore(), t.mock.timers);
   });

@@ -1,14 +1,13 @@
 // Programs that pay once, and stop while their store is unreachable. This file is also the processor of a sandbox.
 import { once } from 'node:events';
 import { readFileSync, statSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { Client } from '@hapaxkv/client';
 import { idempotent } from '@hapaxkv/client/bullmq';
 import Redis from 'ioredis';
 
 const { kind, name, storePort, brokerPort, clockFile, drainAtExit, signalExit } = JSON.parse(process.env.STOPPING);
 const host = '127.0.0.1';
-const file = fileURLToPath(import.meta.url);
+const file = import.meta.filename;
 
 // The test moves the clock, by a quarter of a second for each byte.
 performance.now = () => statSync(clockFile).size * 250;

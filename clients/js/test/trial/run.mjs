@@ -4,7 +4,6 @@
 import { once } from 'node:events';
 import http from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { Queue } from 'bullmq';
 import { eventually, host, newKey, patient, start } from '../kit.mjs';
 import { startNetwork } from './network.mjs';
@@ -84,7 +83,7 @@ export class Run {
       storePort: this.#network?.port,
       settings: { ...patient, storeTimeoutMs, mode, graceMs, retryDelayMs, reconcileAfterMs },
     });
-    const program = fileURLToPath(new URL('worker.mjs', import.meta.url));
+    const program = `${import.meta.dirname}/worker.mjs`;
     const { child } = start(process.execPath, [program], { env: { TRIAL }, detached: true });
     // The group has the sandboxes too.
     const killAll = () => child.exitCode ?? child.signalCode ?? process.kill(-child.pid, 'SIGKILL');
