@@ -15,13 +15,21 @@ const { keys, accounts, requests } = JSON.parse(readFileSync(0, 'utf8'));
 
 // sns-validator has no setting for its certificate.
 https.get = (url, answer) => {
-  const certificate = Object.assign(Readable.from([keys.certificate]), { statusCode: 200 });
+  const certificate = Object.assign(Readable.from([Buffer.from(keys.certificate)]), {
+    statusCode: 200,
+    setTimeout() {},
+  });
   answer(certificate);
   return certificate;
 };
 
 const discord = (body, headers) =>
-  verifyKey(body, headers.get('X-Signature-Ed25519'), headers.get('X-Signature-Timestamp'), Buffer.from(keys.ed25519, 'base64').toString('hex'));
+  verifyKey(
+    body,
+    headers.get('X-Signature-Ed25519'),
+    headers.get('X-Signature-Timestamp'),
+    Buffer.from(keys.ed25519, 'base64').toString('hex'),
+  );
 
 const checks = {
   async '/sns'(body) {
@@ -29,19 +37,32 @@ const checks = {
     return (await promisify(validator.validate.bind(validator))(body)).TopicArn === accounts.topic;
   },
   '/app-store'(body) {
-    const verifier = new SignedDataVerifier([Buffer.from(keys.appleRoot, 'base64')], false, Environment.PRODUCTION, accounts.bundleID, 1);
+    const verifier = new SignedDataVerifier(
+      [Buffer.from(keys.appleRoot, 'base64')],
+      false,
+      Environment.PRODUCTION,
+      accounts.bundleID,
+      1,
+    );
     return verifier.verifyAndDecodeNotification(JSON.parse(body).signedPayload);
   },
   async '/pubsub'(body, headers) {
     const client = new OAuth2Client();
     const token = headers.get('Authorization').replace('Bearer ', '');
-    const claims = (await client.verifySignedJwtWithCertsAsync(token, { test: keys.certificate }, accounts.pushURL, client.issuers)).getPayload();
+    const claims = (
+      await client.verifySignedJwtWithCertsAsync(token, { test: keys.certificate }, accounts.pushURL, client.issuers)
+    ).getPayload();
     return claims.email === accounts.pushAccount && claims.email_verified;
   },
   '/sendgrid'(body, headers) {
     const webhook = new EventWebhook();
     const key = webhook.convertPublicKeyToECDSA(keys.ecdsa);
-    return webhook.verifySignature(key, body, headers.get(EventWebhookHeader.SIGNATURE()), headers.get(EventWebhookHeader.TIMESTAMP()));
+    return webhook.verifySignature(
+      key,
+      body,
+      headers.get(EventWebhookHeader.SIGNATURE()),
+      headers.get(EventWebhookHeader.TIMESTAMP()),
+    );
   },
   async '/telnyx'(body, headers) {
     await new TelnyxWebhook(keys.ed25519).verify(body, Object.fromEntries(headers));
