@@ -25,7 +25,6 @@ var (
 	bothAccept  = agreement{true, true}
 	bothRefuse  = agreement{false, false}
 	onlyLibrary = agreement{true, false}
-	onlyGateway = agreement{false, true}
 )
 
 type trial struct {
@@ -71,7 +70,7 @@ func snsTrials() []trial {
 		{"a null subject", with(nil).Replace("{", `{"Subject":null,`), bothAccept},
 		{"attributes", with(fields{"MessageAttributes": fields{"a": fields{"Type": "String", "Value": "b"}}}), bothAccept},
 		{"a confirmation", with(fields{"Type": "SubscriptionConfirmation", "Token": "t", "SubscribeURL": "u"}), bothAccept},
-		{"an unsubscription", with(fields{"Type": "UnsubscribeConfirmation", "Token": "t", "SubscribeURL": "u"}), onlyGateway},
+		{"an unsubscription", with(fields{"Type": "UnsubscribeConfirmation", "Token": "t", "SubscribeURL": "u"}), bothAccept},
 		{"another message", with(nil).Replace("paid", "lost"), bothRefuse},
 		{"another topic", with(fields{"TopicArn": testsender.Topic + "2"}), bothRefuse},
 		{"a repeated name", with(nil).Replace("{", `{"Message":"forged",`), onlyLibrary},
