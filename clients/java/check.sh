@@ -16,7 +16,7 @@ test_jvm="-DargLine=${quick[*]} -Djava.io.tmpdir=${TMPDIR:-/tmp}"
 maven() { mvn --batch-mode --quiet --file "$here/pom.xml" "$@"; }
 
 formatter() {
-	local version=1.28.0 cache # later versions do not run on Java 17
+	local version=2.0.0 cache
 	cache=$(tools/test-cache.sh)
 	local jar=$cache/google-java-format-$version-all-deps.jar
 	[ -e "$jar" ] || maven org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy -DoutputDirectory="$cache" \
@@ -76,12 +76,20 @@ test-at)
 	;;
 test-across)
 	maven test-compile
-	data=$(mktemp -d)
-	trap 'rm -rf "$data"' EXIT
+	# The old end is v0.14 with its own oldest versions, because users have records that it stored on Java 17.
+	# Its copy lies two folders below the root, so its tests build the server of this checkout.
+	mkdir -p bin
+	data=$(mktemp -d) release=$(mktemp -d "$PWD/bin/java.XXXXXX")
+	trap 'rm -rf "$data" "$release"' EXIT
+	commit=$(sed -n 's/.*v0\.14 is .\([0-9a-f]*\).*/\1/p' CHANGELOG.md)
+	git archive "${commit:?CHANGELOG.md names no commit for v0.14}:clients/java" | tar -x -C "$release"
+	git archive "$commit" tools | tar -x -C "$release"
+	in_release() (cd "$release" && here=$release && "$@")
+	in_release maven test-compile
 	across=(-Dtest=AcrossVersions "-Dacross.dir=$data")
-	run_at oldest "${across[@]}" -Dacross.store=oldest
+	in_release run_at oldest "${across[@]}" -Dacross.store=oldest
 	run_at newest "${across[@]}" -Dacross.store=newest -Dacross.replay=oldest
-	run_at oldest "${across[@]}" -Dacross.replay=newest
+	in_release run_at oldest "${across[@]}" -Dacross.replay=newest
 	;;
 test-kotlin)
 	maven test "$test_jvm" -Pkotlin -Dtest=KotlinTest

@@ -16,14 +16,14 @@
   </licenses>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <jedis.version>8.0.2</jedis.version>
     <lettuce.version>7.9.0.RELEASE</lettuce.version>
-    <jackson2.version>2.23.0</jackson2.version>
-    <jackson3.version>3.3.0</jackson3.version>
-    <spring.version>7.1.0</spring.version>
-    <spring-data-redis.version>4.2.0</spring-data-redis.version>
+    <jackson2.version>2.23.1</jackson2.version>
+    <jackson3.version>3.3.1</jackson3.version>
+    <spring.version>7.1.1</spring.version>
+    <spring-data-redis.version>4.2.1</spring-data-redis.version>
   </properties>
 
   <dependencies>
@@ -75,7 +75,7 @@
     <dependency>
       <groupId>com.h2database</groupId>
       <artifactId>h2</artifactId>
-      <version>2.5.252</version>
+      <version>2.6.260</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -107,7 +107,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.7.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
@@ -122,7 +122,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-source-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
         <executions>
           <execution>
             <goals>
@@ -160,8 +160,7 @@
                 <path>
                   <groupId>com.google.errorprone</groupId>
                   <artifactId>error_prone_core</artifactId>
-                  <!-- Later versions do not run on Java 17. -->
-                  <version>2.42.0</version>
+                  <version>2.54.0</version>
                 </path>
               </annotationProcessorPaths>
             </configuration>
@@ -173,7 +172,7 @@
       <!-- Kotlin's compiler is large and slow, so only the release tests use it. -->
       <id>kotlin</id>
       <properties>
-        <kotlin.version>2.4.21</kotlin.version>
+        <kotlin.version>2.5.0</kotlin.version>
         <!-- The daemon would outlive the test. -->
         <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
       </properties>
@@ -198,7 +197,7 @@
                   <goal>test-compile</goal>
                 </goals>
                 <configuration>
-                  <jvmTarget>17</jvmTarget>
+                  <jvmTarget>25</jvmTarget>
                   <sourceDirs>src/test/kotlin</sourceDirs>
                 </configuration>
               </execution>
