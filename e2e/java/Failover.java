@@ -53,11 +53,10 @@ final class Failover {
   public static void main(String[] args) throws IOException {
     // The threads of the libraries would keep a failed program alive.
     Thread.currentThread()
-        .setUncaughtExceptionHandler(
-            (thread, error) -> {
-              error.printStackTrace();
-              System.exit(1);
-            });
+        .setUncaughtExceptionHandler((thread, error) -> {
+          error.printStackTrace();
+          System.exit(1);
+        });
     var ports = Arrays.stream(args).skip(1).map(Integer::valueOf).toList();
     var counters = new TreeMap<String, Counter>();
     for (var client : new Failover(args[0], ports).connect().entrySet()) {

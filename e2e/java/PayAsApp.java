@@ -45,11 +45,10 @@ record PayAsApp(String mode, int port) {
   public static void main(String[] args) {
     // The threads of the libraries would keep a failed program alive.
     Thread.currentThread()
-        .setUncaughtExceptionHandler(
-            (thread, error) -> {
-              error.printStackTrace();
-              System.exit(1);
-            });
+        .setUncaughtExceptionHandler((thread, error) -> {
+          error.printStackTrace();
+          System.exit(1);
+        });
     var store = new PayAsApp(args[1], Integer.parseInt(args[2]));
     Dedup dedup =
         switch (args[0]) {

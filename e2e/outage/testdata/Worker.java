@@ -26,11 +26,10 @@ public class Worker {
     RunOptions<byte[]> lease = RunOptions.builder(Codec.bytes()).mode(Mode.LEASE).build();
     RunOptions<byte[]> hold =
         RunOptions.builder(Codec.bytes())
-            .reconciler(
-                attempt -> {
-                  post("/reconcile", attempt.id());
-                  return Verdict.didNotHappen();
-                })
+            .reconciler(attempt -> {
+              post("/reconcile", attempt.id());
+              return Verdict.didNotHappen();
+            })
             .build();
     HttpServer server =
         HttpServer.create(new InetSocketAddress("127.0.0.1", Integer.parseInt(args[0])), 0);

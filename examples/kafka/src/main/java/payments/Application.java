@@ -35,9 +35,8 @@ public class Application {
     var forever = new FixedBackOff(pauseMs, FixedBackOff.UNLIMITED_ATTEMPTS);
     var handler = new DefaultErrorHandler(deadLetters(kafka), forever);
     handler.addNotRetryableExceptions(KeyReusedException.class, IllegalArgumentException.class);
-    handler.setRetryListeners(
-        (message, error, tries) ->
-            log.warn("failed: {}: {}", positionOf(message), String.valueOf(error.getCause())));
+    handler.setRetryListeners((message, error, tries) ->
+        log.warn("failed: {}: {}", positionOf(message), String.valueOf(error.getCause())));
     return handler;
   }
 

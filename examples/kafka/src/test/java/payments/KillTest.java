@@ -225,15 +225,14 @@ class KillTest {
   }
 
   private void awaitCommit(long offset) throws Exception {
-    await(
-        () ->
-            admin
-                .listConsumerGroupOffsets("payments")
-                .partitionsToOffsetAndMetadata()
-                .get()
-                .values()
-                .stream()
-                .anyMatch(next -> next.offset() > offset));
+    await(() ->
+        admin
+            .listConsumerGroupOffsets("payments")
+            .partitionsToOffsetAndMetadata()
+            .get()
+            .values()
+            .stream()
+            .anyMatch(next -> next.offset() > offset));
   }
 
   private long endOf(String topic) throws Exception {

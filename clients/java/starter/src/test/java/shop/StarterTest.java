@@ -114,11 +114,10 @@ class StarterTest {
       CountDownLatch awaited = jobs.getBean(Jobs.class).awaited;
       task =
           jobs.getBean(ThreadPoolTaskExecutor.class)
-              .submit(
-                  () -> {
-                    awaited.await();
-                    return hapax.run("2", Fingerprint.none(), options, op -> "last").value();
-                  });
+              .submit(() -> {
+                awaited.await();
+                return hapax.run("2", Fingerprint.none(), options, op -> "last").value();
+              });
     }
     assertEquals("last", task.get());
     assertThrows(

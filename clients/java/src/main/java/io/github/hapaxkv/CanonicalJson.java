@@ -69,13 +69,12 @@ final class CanonicalJson {
 
   private static void writeMap(StringBuilder out, Map<?, ?> map, int depth) {
     var sorted = new TreeMap<String, Object>();
-    map.forEach(
-        (key, item) -> {
-          if (!(key instanceof String name)) {
-            throw refusal("a map whose keys are not strings");
-          }
-          sorted.put(name, item);
-        });
+    map.forEach((key, item) -> {
+      if (!(key instanceof String name)) {
+        throw refusal("a map whose keys are not strings");
+      }
+      sorted.put(name, item);
+    });
     int start = out.append('{').length();
     for (Map.Entry<String, Object> member : sorted.entrySet()) {
       quote(separated(out, start), member.getKey());

@@ -107,13 +107,12 @@ final class LettuceConnections {
    * idle connections to all nodes, and each dead one would use up a try.
    */
   private void discardIdleSince(long sinceMs) {
-    open.forEach(
-        (name, opening) -> {
-          Link link = opening.exceptionally(failure -> null).getNow(null);
-          if (link != null && link.retireIfIdleSince(sinceMs)) {
-            discard(name, opening);
-          }
-        });
+    open.forEach((name, opening) -> {
+      Link link = opening.exceptionally(failure -> null).getNow(null);
+      if (link != null && link.retireIfIdleSince(sinceMs)) {
+        discard(name, opening);
+      }
+    });
   }
 
   private CompletableFuture<Link> connect(Object name, RedisURI uri) {

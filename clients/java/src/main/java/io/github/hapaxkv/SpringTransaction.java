@@ -31,9 +31,8 @@ final class SpringTransaction {
   private static boolean hasCommitted() {
     return !TransactionSynchronizationManager.isSynchronizationActive()
         || StackWalker.getInstance()
-            .walk(
-                frames ->
-                    frames.anyMatch(frame -> frame.getMethodName().equals("invokeAfterCommit")));
+            .walk(frames ->
+                frames.anyMatch(frame -> frame.getMethodName().equals("invokeAfterCommit")));
   }
 
   private static boolean hasClass(String name) {

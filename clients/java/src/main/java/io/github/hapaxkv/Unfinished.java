@@ -73,14 +73,13 @@ final class Unfinished {
     }
     if (value instanceof CompletionStage<?> stage) {
       var future = new CompletableFuture<Object>();
-      stage.whenComplete(
-          (result, failure) -> {
-            if (failure == null) {
-              future.complete(result);
-            } else {
-              future.completeExceptionally(failure);
-            }
-          });
+      stage.whenComplete((result, failure) -> {
+        if (failure == null) {
+          future.complete(result);
+        } else {
+          future.completeExceptionally(failure);
+        }
+      });
       return resultOf(future);
     }
     return value instanceof Future<?> future ? resultOf(future) : value;

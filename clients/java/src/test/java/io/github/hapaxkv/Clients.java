@@ -161,22 +161,19 @@ final class Clients {
 
   /** The factory has {@code spring.data.redis.timeout=1h}. */
   static Store ofPatientFactory(boolean jedis, RedisConfiguration settings) {
-    return storeOf(
-        () ->
-            jedis
-                ? jedisFactory(
-                    settings, JedisClientConfiguration.builder().readTimeout(Kit.HOUR).build())
-                : new LettuceConnectionFactory(
-                    settings,
-                    LettuceClientConfiguration.builder().commandTimeout(Kit.HOUR).build()));
+    return storeOf(() ->
+        jedis
+            ? jedisFactory(
+                settings, JedisClientConfiguration.builder().readTimeout(Kit.HOUR).build())
+            : new LettuceConnectionFactory(
+                settings, LettuceClientConfiguration.builder().commandTimeout(Kit.HOUR).build()));
   }
 
   static Store ofStoppedFactory(boolean jedis, RedisConfiguration settings) {
-    return storeOf(
-        () ->
-            jedis
-                ? jedisFactory(settings, JedisClientConfiguration.defaultConfiguration())
-                : new LettuceConnectionFactory(settings));
+    return storeOf(() ->
+        jedis
+            ? jedisFactory(settings, JedisClientConfiguration.defaultConfiguration())
+            : new LettuceConnectionFactory(settings));
   }
 
   /** The factory is gone when the store is first used, as it can be during a shutdown. */

@@ -74,37 +74,34 @@ final class Cost {
           run.clear();
         }
         raw.add(
-            microsEach(
-                key -> {
-                  var grant =
-                      (List<?>)
-                          dedup.send(
-                              key,
-                              "CLAIM",
-                              "30000",
-                              "RETAIN",
-                              "2592000000",
-                              "FINGERPRINT",
-                              Kit.NONE.toString(),
-                              "ATTEMPT",
-                              attempt,
-                              "LABEL",
-                              key,
-                              "HOLD");
-                  dedup.send(
-                      key,
-                      "ACCEPT",
-                      Wire.text(grant.get(1)),
-                      "RESULT",
-                      "\"paid\"",
-                      "RETAIN",
-                      "86400000");
-                }));
+            microsEach(key -> {
+              var grant =
+                  (List<?>)
+                      dedup.send(
+                          key,
+                          "CLAIM",
+                          "30000",
+                          "RETAIN",
+                          "2592000000",
+                          "FINGERPRINT",
+                          Kit.NONE.toString(),
+                          "ATTEMPT",
+                          attempt,
+                          "LABEL",
+                          key,
+                          "HOLD");
+              dedup.send(
+                  key,
+                  "ACCEPT",
+                  Wire.text(grant.get(1)),
+                  "RESULT",
+                  "\"paid\"",
+                  "RETAIN",
+                  "86400000");
+            }));
         run.add(
-            microsEach(
-                key ->
-                    hapax.run(
-                        key, Fingerprint.of(Map.of("cents", 500)), Kit.DEFAULTS, op -> "paid")));
+            microsEach(key ->
+                hapax.run(key, Fingerprint.of(Map.of("cents", 500)), Kit.DEFAULTS, op -> "paid")));
       }
     }
     System.out.printf(

@@ -105,15 +105,14 @@ class DeadConnectionsTest {
 
   /** Makes short tries until one has met a forgotten connection, or none of them is left. */
   private static void loseOneTry(Store store, Proxy proxy, String key) throws Exception {
-    await(
-        () -> {
-          try {
-            store.send(Command.of("EXISTS", key), Time.nowMs() + 200);
-          } catch (CommandException e) {
-            assertTrue(e.isTransient(), e.toString());
-          }
-          return proxy.hasDropped() || !proxy.hasForgottenConnections();
-        });
+    await(() -> {
+      try {
+        store.send(Command.of("EXISTS", key), Time.nowMs() + 200);
+      } catch (CommandException e) {
+        assertTrue(e.isTransient(), e.toString());
+      }
+      return proxy.hasDropped() || !proxy.hasForgottenConnections();
+    });
   }
 
   @ParameterizedTest
@@ -152,11 +151,10 @@ class DeadConnectionsTest {
       List<Proxy> proxies =
           List.of(clients.keep(new Proxy(first.port)), clients.keep(new Proxy(second.port)));
       for (Proxy proxy : proxies) {
-        proxy.editReplies(
-            reply ->
-                reply
-                    .replaceAll(":" + first.port + "\\b", ":" + proxies.get(0).port())
-                    .replaceAll(":" + second.port + "\\b", ":" + proxies.get(1).port()));
+        proxy.editReplies(reply ->
+            reply
+                .replaceAll(":" + first.port + "\\b", ":" + proxies.get(0).port())
+                .replaceAll(":" + second.port + "\\b", ":" + proxies.get(1).port()));
       }
       Store store = cluster(client, proxies.get(0));
       for (boolean afterTimeout : List.of(false, true)) {
@@ -192,14 +190,13 @@ class DeadConnectionsTest {
         };
     send(store, "PING");
     Hapax hapax = clients.keep(Hapax.builder(store).storeTimeout(Duration.ofSeconds(2)).build());
-    await(
-        () -> {
-          try {
-            return hapax.run(key, NONE, options, work).replayed();
-          } catch (StoreUnavailableException | NotRecordedException | InProgressException e) {
-            return false;
-          }
-        });
+    await(() -> {
+      try {
+        return hapax.run(key, NONE, options, work).replayed();
+      } catch (StoreUnavailableException | NotRecordedException | InProgressException e) {
+        return false;
+      }
+    });
   }
 
   @Test

@@ -51,11 +51,10 @@ class FailoverTest {
     if (Clients.WITH_SPRING) {
       Clients.ofSpring(cluster, nodes, PASSWORD).forEach(this::startApplication);
     }
-    runThrough(
-        () -> {
-          hung.signal("STOP");
-          tryBeforeTheElection();
-        });
+    runThrough(() -> {
+      hung.signal("STOP");
+      tryBeforeTheElection();
+    });
     hung.signal("CONT");
     runThrough(() -> await(() -> leaderOf(nodes).says("OK", "FAILOVER")));
     runThrough(() -> leaderOf(nodes).close());
@@ -72,10 +71,9 @@ class FailoverTest {
         clients
             .startGroup(1, "--cluster-enabled", "yes", "--cluster-join", HOST + ":" + source.port)
             .get(0);
-    await(
-        () ->
-            source.says("cluster_groups:3", "CLUSTER", "INFO")
-                && target.says("cluster_groups:3", "CLUSTER", "INFO"));
+    await(() ->
+        source.says("cluster_groups:3", "CLUSTER", "INFO")
+            && target.says("cluster_groups:3", "CLUSTER", "INFO"));
     Object group = send(target.admin, "CLUSTER", "MYSHARDID");
     runThrough(() -> await(() -> source.says("8191", "CLUSTER", "MOVESLOTS", 0, 8191, group)));
     assertNotEquals(0L, send(target.admin, "DBSIZE"));
@@ -93,17 +91,16 @@ class FailoverTest {
     List<Future<?>> tries = new ArrayList<>();
     for (Store store : applications.values()) {
       tries.add(
-          inThread(
-              () -> {
-                for (int i = 0; i < 6; i++) {
-                  try {
-                    store.send(Command.of("EXISTS", "key"), Time.nowMs() + 50);
-                  } catch (CommandException e) {
-                    assertTrue(e.isTransient(), e.toString());
-                  }
-                }
-                return null;
-              }));
+          inThread(() -> {
+            for (int i = 0; i < 6; i++) {
+              try {
+                store.send(Command.of("EXISTS", "key"), Time.nowMs() + 50);
+              } catch (CommandException e) {
+                assertTrue(e.isTransient(), e.toString());
+              }
+            }
+            return null;
+          }));
     }
     for (Future<?> one : tries) {
       one.get();
@@ -131,25 +128,23 @@ class FailoverTest {
                 : options(List.of(Mode.values()).get(i % 3)).build();
         var runs = new AtomicInteger();
         calls.add(
-            inThread(
-                () -> {
-                  String key = newKey();
-                  retried(
-                      () ->
-                          hapax.run(
-                              key,
-                              NONE,
-                              options,
-                              op -> {
-                                working.countDown();
-                                happened.await();
-                                if (renews) {
-                                  Kit.awaitRenewal(applications.get(hapax), key);
-                                }
-                                return "run " + runs.incrementAndGet();
-                              }));
-                  return retried(() -> hapax.run(key, NONE, options, Kit::mustNotRun));
-                }));
+            inThread(() -> {
+              String key = newKey();
+              retried(() ->
+                  hapax.run(
+                      key,
+                      NONE,
+                      options,
+                      op -> {
+                        working.countDown();
+                        happened.await();
+                        if (renews) {
+                          Kit.awaitRenewal(applications.get(hapax), key);
+                        }
+                        return "run " + runs.incrementAndGet();
+                      }));
+              return retried(() -> hapax.run(key, NONE, options, Kit::mustNotRun));
+            }));
       }
     }
     working.await();

@@ -81,13 +81,12 @@ class FaultsTest {
     Hapax late = clients.keep(patient(clients.standalone(library, proxy.port())));
     Hapax other = clients.keep(patient(Server.shared().admin));
     var takesOver = options(Mode.LEASE).grace(Duration.ZERO).maxWait(HOUR).build();
-    proxy.editReplies(
-        reply -> {
-          if (reply.contains("claimed")) {
-            other.run(key, NONE, takesOver, op -> "retry");
-          }
-          return reply;
-        });
+    proxy.editReplies(reply -> {
+      if (reply.contains("claimed")) {
+        other.run(key, NONE, takesOver, op -> "retry");
+      }
+      return reply;
+    });
     var brief = options(Mode.LEASE).lease(Duration.ofMillis(300)).maxWait(HOUR).build();
     assertEquals(new Result<>("retry", true), late.run(key, NONE, brief, Kit::mustNotRun));
   }
@@ -142,11 +141,10 @@ class FaultsTest {
           assertThrows(
               OwnershipLostException.class,
               () ->
-                  await(
-                      () -> {
-                        op.checkOwnership();
-                        return false;
-                      }));
+                  await(() -> {
+                    op.checkOwnership();
+                    return false;
+                  }));
           return "paid";
         });
     assertEquals("paid", hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun).value());
@@ -169,11 +167,9 @@ class FaultsTest {
     Hapax hapax = clients.keep(Hapax.builder(store).storeTimeout(Duration.ofMillis(1)).build());
     String large = "x".repeat((4 << 20) - 2);
     IntStream.range(0, 16)
-        .forEach(
-            i ->
-                assertThrows(
-                    NotRecordedException.class,
-                    () -> hapax.run(key + i, NONE, DEFAULTS, op -> large)));
+        .forEach(i ->
+            assertThrows(
+                NotRecordedException.class, () -> hapax.run(key + i, NONE, DEFAULTS, op -> large)));
     assertThrows(
         StoreUnavailableException.class, () -> hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun));
     assertFalse(hapax.drain(Duration.ZERO));
@@ -274,13 +270,12 @@ class FaultsTest {
       assertEquals(1, root.getHandlers().length);
       Runtime.getRuntime()
           .addShutdownHook(
-              new Thread(
-                  () -> {
-                    while (root.getHandlers().length > 0) {
-                      Time.sleepUntil(Time.nowMs() + 5);
-                    }
-                    hapax.close();
-                  }));
+              new Thread(() -> {
+                while (root.getHandlers().length > 0) {
+                  Time.sleepUntil(Time.nowMs() + 5);
+                }
+                hapax.close();
+              }));
       Victim.run(hapax, "k", List.of(Mode.HOLD));
     }
   }

@@ -50,16 +50,15 @@ class FuturesTest {
     var began = new CountDownLatch(1);
     try (Hapax client = Kit.patient(store)) {
       var call =
-          inThread(
-              () -> {
-                Work<Object, RuntimeException> work =
-                    op -> {
-                      began.countDown();
-                      Thread.currentThread().interrupt();
-                      return future;
-                    };
-                return List.of(client.run(key, NONE, options, work).value(), Thread.interrupted());
-              });
+          inThread(() -> {
+            Work<Object, RuntimeException> work =
+                op -> {
+                  began.countDown();
+                  Thread.currentThread().interrupt();
+                  return future;
+                };
+            return List.of(client.run(key, NONE, options, work).value(), Thread.interrupted());
+          });
       began.await();
       Kit.awaitRenewal(store, key);
       assertFalse(call.isDone());

@@ -74,11 +74,10 @@ final class Kit {
   /** Returns when a renewal has moved the expiry of the record. */
   static void awaitRenewal(Store store, String key) throws Exception {
     var lastTtlMs = new AtomicLong(Long.MAX_VALUE);
-    await(
-        () -> {
-          long ttlMs = Wire.number(info(store, key).get("ttl_ms"));
-          return ttlMs > lastTtlMs.getAndSet(ttlMs);
-        });
+    await(() -> {
+      long ttlMs = Wire.number(info(store, key).get("ttl_ms"));
+      return ttlMs > lastTtlMs.getAndSet(ttlMs);
+    });
   }
 
   /** Runs a program in the root of the repository, and returns its output. */

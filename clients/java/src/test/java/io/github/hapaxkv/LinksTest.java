@@ -39,16 +39,15 @@ class LinksTest {
     Store store = clients.standalone(library, proxy.port());
     Kit.send(store, "PING");
     Hapax hapax = clients.keep(Hapax.builder(store).storeTimeout(Duration.ofMillis(500)).build());
-    Kit.await(
-        () -> {
-          try {
-            Result<String> result = hapax.run(key, NONE, DEFAULTS, op -> value);
-            assertEquals(value, result.value());
-            return result.replayed();
-          } catch (NotRecordedException | InProgressException | StoreUnavailableException e) {
-            return false;
-          }
-        });
+    Kit.await(() -> {
+      try {
+        Result<String> result = hapax.run(key, NONE, DEFAULTS, op -> value);
+        assertEquals(value, result.value());
+        return result.replayed();
+      } catch (NotRecordedException | InProgressException | StoreUnavailableException e) {
+        return false;
+      }
+    });
   }
 
   @Test

@@ -29,12 +29,11 @@ final class Proxy implements AutoCloseable {
 
   Proxy(int serverPort) throws IOException {
     var unused =
-        Kit.inThread(
-            () -> {
-              while (true) {
-                serve(listener.accept(), new Socket(InetAddress.getLoopbackAddress(), serverPort));
-              }
-            });
+        Kit.inThread(() -> {
+          while (true) {
+            serve(listener.accept(), new Socket(InetAddress.getLoopbackAddress(), serverPort));
+          }
+        });
   }
 
   private void serve(Socket client, Socket server) {
@@ -57,25 +56,24 @@ final class Proxy implements AutoCloseable {
   /** Passes on what the filter returns. Null breaks the connection. */
   private void copy(Socket from, Socket to, UnaryOperator<String> filter) {
     var unused =
-        Kit.inThread(
-            () -> {
-              try (from;
-                  to) {
-                byte[] buffer = new byte[1 << 16];
-                while (true) {
-                  int length = from.getInputStream().read(buffer);
-                  String text =
-                      length < 0 ? null : filter.apply(new String(buffer, 0, length, ISO_8859_1));
-                  if (text == null) {
-                    return null;
-                  }
-                  Thread.sleep(length / bytesPerMs);
-                  to.getOutputStream().write(text.getBytes(ISO_8859_1));
-                }
-              } finally {
-                connections.remove(from);
+        Kit.inThread(() -> {
+          try (from;
+              to) {
+            byte[] buffer = new byte[1 << 16];
+            while (true) {
+              int length = from.getInputStream().read(buffer);
+              String text =
+                  length < 0 ? null : filter.apply(new String(buffer, 0, length, ISO_8859_1));
+              if (text == null) {
+                return null;
               }
-            });
+              Thread.sleep(length / bytesPerMs);
+              to.getOutputStream().write(text.getBytes(ISO_8859_1));
+            }
+          } finally {
+            connections.remove(from);
+          }
+        });
   }
 
   int port() {

@@ -87,21 +87,19 @@ class RunTest {
     var arrived = new CountDownLatch(16);
     List<Future<Result<String>>> calls =
         IntStream.range(0, 16)
-            .mapToObj(
-                i ->
-                    inThread(
-                        () -> {
-                          arrived.countDown();
-                          return (i % 2 == 0 ? hapax : other)
-                              .run(
-                                  key,
-                                  NONE,
-                                  options,
-                                  op -> {
-                                    arrived.await();
-                                    return "run " + runs.incrementAndGet();
-                                  });
-                        }))
+            .mapToObj(i ->
+                inThread(() -> {
+                  arrived.countDown();
+                  return (i % 2 == 0 ? hapax : other)
+                      .run(
+                          key,
+                          NONE,
+                          options,
+                          op -> {
+                            arrived.await();
+                            return "run " + runs.incrementAndGet();
+                          });
+                }))
             .toList();
     for (var call : calls) {
       assertEquals("run 1", call.get().value());
@@ -164,13 +162,12 @@ class RunTest {
         NullPointerException.class,
         assertThrows(OutcomeUnknownException.class, () -> reconciled(attempt -> null)).getCause());
     Result<String> result =
-        reconciled(
-            attempt -> {
-              assertEquals(info(store, attempt.id()).get("fence"), attempt.fence());
-              assertThrows(
-                  InProgressException.class, () -> reconciled(second -> Verdict.didNotHappen()));
-              return happened ? Verdict.happened("found") : Verdict.didNotHappen();
-            });
+        reconciled(attempt -> {
+          assertEquals(info(store, attempt.id()).get("fence"), attempt.fence());
+          assertThrows(
+              InProgressException.class, () -> reconciled(second -> Verdict.didNotHappen()));
+          return happened ? Verdict.happened("found") : Verdict.didNotHappen();
+        });
     assertEquals(new Result<>(happened ? "found" : "again", happened), result);
     assertEquals(Duration.ofDays(1).toMillis(), info(store, key).get("retain_ms"));
   }

@@ -30,11 +30,10 @@ class ScenariosTest {
   @TestFactory
   Stream<DynamicTest> theMemoryStoreGivesEachReply() throws IOException {
     return scenarios(name -> !name.equals("grace.json")) // A store in memory ignores GRACE.
-        .map(
-            one ->
-                DynamicTest.dynamicTest(
-                    one.get("name").asString(),
-                    () -> new StorePlayer(optionsOf(one.get("terms"))).play(one.get("steps"))));
+        .map(one ->
+            DynamicTest.dynamicTest(
+                one.get("name").asString(),
+                () -> new StorePlayer(optionsOf(one.get("terms"))).play(one.get("steps"))));
   }
 
   private static Stream<JsonNode> scenarios(Predicate<String> fileName) throws IOException {

@@ -50,15 +50,14 @@ final class Server implements AutoCloseable {
     process =
         new ProcessBuilder(command).redirectErrorStream(true).redirectOutput(log.toFile()).start();
     Runtime.getRuntime().addShutdownHook(new Thread(this::close));
-    Kit.await(
-        () -> {
-          assertTrue(process.isAlive(), Files.readString(log));
-          try (var socket = new Socket(InetAddress.getLoopbackAddress(), port)) {
-            return socket.isConnected();
-          } catch (IOException e) {
-            return false;
-          }
-        });
+    Kit.await(() -> {
+      assertTrue(process.isAlive(), Files.readString(log));
+      try (var socket = new Socket(InetAddress.getLoopbackAddress(), port)) {
+        return socket.isConnected();
+      } catch (IOException e) {
+        return false;
+      }
+    });
     var config = DefaultJedisClientConfig.builder().password(password).timeoutMillis(0).build();
     pool = new ConnectionPool(new HostAndPort(Kit.HOST, port), config);
     admin = JedisStore.ofConnections(pool);

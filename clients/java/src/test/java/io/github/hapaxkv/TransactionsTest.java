@@ -73,11 +73,10 @@ class TransactionsTest {
     assertThrows(
         ArithmeticException.class,
         () ->
-            orders.inTransaction(
-                () -> {
-                  task.run();
-                  throw new ArithmeticException();
-                }));
+            orders.inTransaction(() -> {
+              task.run();
+              throw new ArithmeticException();
+            }));
   }
 
   private void runAny() {
@@ -105,22 +104,21 @@ class TransactionsTest {
   @Test
   void aTransactionThatCanUndoNothingGetsNoWarning() {
     orders.inReadOnlyTransaction(this::runAny);
-    orders.inTransaction(
-        () -> {
-          hapax.run(id, NONE, Kit.options(Mode.HOLD).allowTransaction().build(), Operation::id);
-          TransactionSynchronizationManager.registerSynchronization(
-              new TransactionSynchronization() {
-                @Override
-                public void afterCommit() {
-                  runAny();
-                }
+    orders.inTransaction(() -> {
+      hapax.run(id, NONE, Kit.options(Mode.HOLD).allowTransaction().build(), Operation::id);
+      TransactionSynchronizationManager.registerSynchronization(
+          new TransactionSynchronization() {
+            @Override
+            public void afterCommit() {
+              runAny();
+            }
 
-                @Override
-                public void afterCompletion(int status) {
-                  runAny();
-                }
-              });
-        });
+            @Override
+            public void afterCompletion(int status) {
+              runAny();
+            }
+          });
+    });
   }
 
   @Test
@@ -136,11 +134,10 @@ class TransactionsTest {
         Kit.options(Mode.HOLD)
             .allowTransaction()
             .reconcileAfter(Duration.ZERO)
-            .reconciler(
-                attempt -> {
-                  orders.save(id);
-                  return Verdict.happened("tenant " + TENANT.get());
-                })
+            .reconciler(attempt -> {
+              orders.save(id);
+              return Verdict.happened("tenant " + TENANT.get());
+            })
             .build();
     assertThrows(IOException.class, () -> hapax.run(id, NONE, options, Kit::timesOut));
     TENANT.set("a");
