@@ -38,7 +38,7 @@ final class Background {
     timer.setRemoveOnCancelPolicy(true);
     // The timer's thread wakes whenever its queue has a new first task. This task stays first,
     // so that an operation does not pay for a switch of threads.
-    var unused = timer.scheduleWithFixedDelay(() -> {}, 1, 1, SECONDS);
+    var _ = timer.scheduleWithFixedDelay(() -> {}, 1, 1, SECONDS);
   }
 
   /** The thread inherits no thread-locals, which would be those of an arbitrary caller. */
@@ -53,7 +53,7 @@ final class Background {
   }
 
   void retryAt(long atMs, Runnable task) {
-    var unused = timer.schedule(() -> backlog.execute(task), atMs - Time.nowMs(), MILLISECONDS);
+    var _ = timer.schedule(() -> backlog.execute(task), atMs - Time.nowMs(), MILLISECONDS);
   }
 
   boolean isClosed() {

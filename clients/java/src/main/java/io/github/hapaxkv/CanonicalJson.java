@@ -2,6 +2,7 @@ package io.github.hapaxkv;
 
 import java.math.BigDecimal;
 import java.math.BigInteger;
+import java.math.MathContext;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
@@ -40,23 +41,15 @@ final class CanonicalJson {
     if (depth > MAX_DEPTH) {
       throw refusal("a cycle, or more than " + MAX_DEPTH + " levels");
     }
-    if (value == null || value instanceof Boolean) {
-      out.append(value);
-    } else if (asText(value) instanceof String text) {
-      quote(out, text);
-    } else if (value instanceof Long
-        || value instanceof Integer
-        || value instanceof Short
-        || value instanceof Byte) {
-      out.append(((Number) value).longValue());
-    } else if (value instanceof Number number) {
-      out.append(decimal(number));
-    } else if (value instanceof List<?> list) {
-      writeList(out, list, depth);
-    } else if (value instanceof Map<?, ?> map) {
-      writeMap(out, map, depth);
-    } else {
-      throw refusal("a " + value.getClass().getTypeName());
+    switch (asText(value)) {
+      case null -> out.append("null");
+      case Boolean yes -> out.append(yes);
+      case String text -> quote(out, text);
+      case Long _, Integer _, Short _, Byte _ -> out.append(((Number) value).longValue());
+      case Number number -> out.append(decimal(number));
+      case List<?> list -> writeList(out, list, depth);
+      case Map<?, ?> map -> writeMap(out, map, depth);
+      default -> throw refusal("a " + value.getClass().getTypeName());
     }
   }
 
@@ -109,7 +102,7 @@ final class CanonicalJson {
 
   private static String decimal(Number number) {
     if (number instanceof Double value && Double.isFinite(value)) {
-      return likeJavaScript(ShortestDecimal.of(value));
+      return likeJavaScript(shortest(value));
     }
     if (!(number instanceof BigDecimal || number instanceof BigInteger)) {
       throw refusal("the " + number.getClass().getSimpleName() + " " + number);
@@ -133,7 +126,18 @@ final class CanonicalJson {
       return true;
     }
     double nearest = number.doubleValue();
-    return Double.isFinite(nearest) && ShortestDecimal.of(nearest).compareTo(number) == 0;
+    return Double.isFinite(nearest) && shortest(nearest).compareTo(number) == 0;
+  }
+
+  /** Returns the fewest digits that identify a double, and of those the nearest, as Node does. */
+  private static BigDecimal shortest(double value) {
+    BigDecimal digits = BigDecimal.valueOf(value).stripTrailingZeros();
+    if (digits.precision() != 2) {
+      return digits;
+    }
+    // Java takes a second digit if that is nearer, as in 4.9E-324, where JavaScript has 5e-324.
+    BigDecimal one = digits.round(new MathContext(1));
+    return one.doubleValue() == value ? one : digits;
   }
 
   private static String likeJavaScript(BigDecimal number) {

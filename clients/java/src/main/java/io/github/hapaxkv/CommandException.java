@@ -2,6 +2,7 @@ package io.github.hapaxkv;
 
 import java.io.IOException;
 import java.util.List;
+import java.util.Objects;
 import java.util.stream.Stream;
 
 /** A command got an error reply, or no reply. */
@@ -36,7 +37,7 @@ final class CommandException extends Exception {
     while (root != null && root.getCause() != null) {
       root = root.getCause();
     }
-    return root == error ? String.valueOf(error) : error + ", because of " + root;
+    return Objects.equals(root, error) ? String.valueOf(error) : error + ", because of " + root;
   }
 
   static CommandException noReply(Throwable cause) {

@@ -111,7 +111,7 @@ final class JedisLender<T> {
         pool.clear();
         // Discard in another thread. The pool replaces a broken connection at once, which blocks
         // while the node hangs.
-        var unused =
+        var _ =
             CompletableFuture.runAsync(loan.discard(), task -> Background.newThread(task).start());
       }
     }

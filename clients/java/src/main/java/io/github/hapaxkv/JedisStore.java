@@ -103,7 +103,7 @@ public final class JedisStore {
         return lender;
       }
       lenders.keySet().removeIf(Pool::isClosed);
-      return lenders.computeIfAbsent(pool, unused -> new JedisLender<>(pool, connectionOf));
+      return lenders.computeIfAbsent(pool, _ -> new JedisLender<>(pool, connectionOf));
     }
 
     Object send(Pool<T> pool, Command command, long deadlineMs) throws CommandException {
@@ -172,7 +172,7 @@ public final class JedisStore {
       if (argument.length > LONG_ARGUMENT_BYTES) {
         // Disconnect at the timeout. A socket's own timeout covers only reads, so a write to a node
         // that hangs would never end.
-        var unused =
+        var _ =
             finished
                 .orTimeout(timeoutMs, MILLISECONDS)
                 .exceptionallyAsync(

@@ -71,7 +71,7 @@ final class LettuceConnections {
     boolean sent = false;
     long startMs = Time.nowMs();
     try {
-      opening = open.computeIfAbsent(name, unused -> connect(name, uri.get()));
+      opening = open.computeIfAbsent(name, _ -> connect(name, uri.get()));
       Link link = Time.await(opening, deadlineMs);
       if (!link.connection.isOpen() || !link.enter()) {
         throw new IOException("The connection was closed");
@@ -98,7 +98,7 @@ final class LettuceConnections {
 
   private void discard(Object name, CompletableFuture<Link> opening) {
     if (open.remove(name, opening)) {
-      var unused = opening.thenCompose(link -> link.connection.closeAsync());
+      var _ = opening.thenCompose(link -> link.connection.closeAsync());
     }
   }
 
@@ -119,7 +119,7 @@ final class LettuceConnections {
     return client
         .connectAsync(ByteArrayCodec.INSTANCE, uri)
         .toCompletableFuture()
-        .whenComplete((connection, error) -> connectErrors.compute(name, (unused, old) -> error))
+        .whenComplete((_, error) -> connectErrors.compute(name, (_, _) -> error))
         .thenApply(Link::new);
   }
 

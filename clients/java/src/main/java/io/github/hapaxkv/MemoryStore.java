@@ -69,8 +69,7 @@ public final class MemoryStore extends Store {
     List<String> words =
         command.arguments().stream().map(word -> new String(word, ISO_8859_1)).toList();
     String key = words.get(0);
-    Entry entry =
-        entries.computeIfPresent(key, (unused, old) -> old.expiresAtMs > nowMs ? old : null);
+    Entry entry = entries.computeIfPresent(key, (_, old) -> old.expiresAtMs > nowMs ? old : null);
     return toWire(
         switch (command.name()) {
           case "DEDUP" -> dedup(checked(entry, command), words);
@@ -93,13 +92,12 @@ public final class MemoryStore extends Store {
   }
 
   private static Object toWire(Object reply) {
-    if (reply instanceof List<?> items) {
-      return items.stream().map(MemoryStore::toWire).toList();
-    }
-    if (reply instanceof Boolean yes) {
-      return yes ? 1L : 0L;
-    }
-    return reply instanceof String text ? text.getBytes(ISO_8859_1) : reply;
+    return switch (reply) {
+      case List<?> items -> items.stream().map(MemoryStore::toWire).toList();
+      case Boolean yes -> yes ? 1L : 0L;
+      case String text -> text.getBytes(ISO_8859_1);
+      case null, default -> reply;
+    };
   }
 
   private Entry create(String command, String key, long ttlMs) {
@@ -258,19 +256,16 @@ public final class MemoryStore extends Store {
     long spent =
         entry == null ? 0 : Math.max((entry.expiresAtMs - nowMs) * limit - entry.rounding, 0);
     long retryAfterMs =
-        cost > limit ? -1 : Math.max(ceilDiv(spent + cost * windowMs - capacity, limit), 0);
+        cost > limit ? -1 : Math.max(Math.ceilDiv(spent + cost * windowMs - capacity, limit), 0);
     if (retryAfterMs == 0) {
       spent += cost * windowMs;
-      create("LIMIT", words.get(0), ceilDiv(spent, limit)).rounding = Math.floorMod(-spent, limit);
+      create("LIMIT", words.get(0), Math.ceilDiv(spent, limit)).rounding =
+          Math.floorMod(-spent, limit);
     }
     return List.of(
         retryAfterMs == 0,
         Math.max(capacity - spent, 0) / windowMs,
         retryAfterMs,
-        ceilDiv(spent, limit));
-  }
-
-  private static long ceilDiv(long dividend, long divisor) {
-    return -Math.floorDiv(-dividend, divisor);
+        Math.ceilDiv(spent, limit));
   }
 }

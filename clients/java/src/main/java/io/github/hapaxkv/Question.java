@@ -28,7 +28,7 @@ final class Question {
     boolean inCallersThread = !inOwnThread && !SpringTransaction.isOpen();
     var question = new FutureTask<>(reconciler);
     var finished = new CompletableFuture<Boolean>();
-    var unused =
+    var _ =
         finished.orTimeout(limitMs, MILLISECONDS).exceptionally(timeout -> question.cancel(true));
     try {
       if (inCallersThread) {

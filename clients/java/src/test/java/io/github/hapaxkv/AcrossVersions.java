@@ -22,7 +22,7 @@ class AcrossVersions {
 
   record Booking(Instant at, Receipt receipt) {}
 
-  // Before Java 19, Double.toString prints the first one as 1.9999999999999998E23.
+  // On Java 17, where v0.14 ran, Double.toString prints the first one as 1.9999999999999998E23.
   private static final List<Double> DOUBLES =
       List.of(Double.parseDouble("2e23"), 2e-3, 0.1, Double.MIN_VALUE, 1e21);
 

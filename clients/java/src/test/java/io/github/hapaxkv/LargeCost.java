@@ -97,7 +97,7 @@ final class LargeCost {
     int bytes = 0;
     while (bytes < INPUT_BYTES) {
       items.add(item.apply(items.size()));
-      bytes += JSON.writeValueAsBytes(items.get(items.size() - 1)).length + 1;
+      bytes += JSON.writeValueAsBytes(items.getLast()).length + 1;
     }
     return items;
   }

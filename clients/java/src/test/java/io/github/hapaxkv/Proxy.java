@@ -28,7 +28,7 @@ final class Proxy implements AutoCloseable {
   private volatile UnaryOperator<String> editReply = reply -> reply;
 
   Proxy(int serverPort) throws IOException {
-    var unused =
+    var _ =
         Kit.inThread(() -> {
           while (true) {
             serve(listener.accept(), new Socket(InetAddress.getLoopbackAddress(), serverPort));
@@ -55,7 +55,7 @@ final class Proxy implements AutoCloseable {
 
   /** Passes on what the filter returns. Null breaks the connection. */
   private void copy(Socket from, Socket to, UnaryOperator<String> filter) {
-    var unused =
+    var _ =
         Kit.inThread(() -> {
           try (from;
               to) {

@@ -199,8 +199,7 @@ class ScenariosTest {
     }
 
     private Reply send(JsonNode step) {
-      String id =
-          attemptIds.computeIfAbsent(step.path("attempt").asInt(0), unused -> Wire.newToken());
+      String id = attemptIds.computeIfAbsent(step.path("attempt").asInt(0), _ -> Wire.newToken());
       Call call = call();
       return Records.replyOf(
           call,
