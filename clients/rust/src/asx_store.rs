@@ -6,10 +6,10 @@ use crate::{AcceptOptions, Claim, ClaimOptions, Hapax, Token};
 
 type Answer<'a, T> = BoxFuture<'a, Result<T, Box<dyn std::error::Error + Send + Sync>>>;
 
-const DEFAULT_LEASE: Duration = Duration::from_secs(5 * 60);
+const DEFAULT_LEASE: Duration = Duration::from_mins(5);
 
 /// asx admits an AS4 message whose timestamp is up to 7 days old.
-const SHORTEST_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const SHORTEST_RETENTION: Duration = Duration::from_hours(7 * 24);
 
 /// A durable [`DedupStore`] for asx. Pass it to `inbound`.
 #[derive(Clone, Debug)]

@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 use hapax::Hapax;
 use redis::{FromRedisValue, Value};
 
-pub const HOUR: Duration = Duration::from_secs(60 * 60);
-pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+pub const HOUR: Duration = Duration::from_hours(1);
+pub const DAY: Duration = Duration::from_hours(24);
 
 pub fn url() -> String {
     std::env::var("HAPAX_URL").expect("HAPAX_URL is not set. Run make test-rust")
