@@ -84,7 +84,7 @@ test-across)
 	commit=$(sed -n 's/.*v0\.14 is .\([0-9a-f]*\).*/\1/p' CHANGELOG.md)
 	git archive "${commit:?CHANGELOG.md names no commit for v0.14}:clients/java" | tar -x -C "$release"
 	git archive "$commit" tools | tar -x -C "$release"
-	in_release() (cd "$release" && here=$release && "$@")
+	in_release() (cd "$release" && here=$release "$@")
 	in_release maven test-compile
 	across=(-Dtest=AcrossVersions "-Dacross.dir=$data")
 	in_release run_at oldest "${across[@]}" -Dacross.store=oldest
