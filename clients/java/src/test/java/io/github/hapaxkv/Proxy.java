@@ -28,13 +28,12 @@ final class Proxy implements AutoCloseable {
   private volatile UnaryOperator<String> editReply = reply -> reply;
 
   Proxy(int serverPort) throws IOException {
-    var unused =
-        Kit.inThread(
-            () -> {
-              while (true) {
-                serve(listener.accept(), new Socket(InetAddress.getLoopbackAddress(), serverPort));
-              }
-            });
+    var _ =
+        Kit.inThread(() -> {
+          while (true) {
+            serve(listener.accept(), new Socket(InetAddress.getLoopbackAddress(), serverPort));
+          }
+        });
   }
 
   private void serve(Socket client, Socket server) {
@@ -56,26 +55,25 @@ final class Proxy implements AutoCloseable {
 
   /** Passes on what the filter returns. Null breaks the connection. */
   private void copy(Socket from, Socket to, UnaryOperator<String> filter) {
-    var unused =
-        Kit.inThread(
-            () -> {
-              try (from;
-                  to) {
-                byte[] buffer = new byte[1 << 16];
-                while (true) {
-                  int length = from.getInputStream().read(buffer);
-                  String text =
-                      length < 0 ? null : filter.apply(new String(buffer, 0, length, ISO_8859_1));
-                  if (text == null) {
-                    return null;
-                  }
-                  Thread.sleep(length / bytesPerMs);
-                  to.getOutputStream().write(text.getBytes(ISO_8859_1));
-                }
-              } finally {
-                connections.remove(from);
+    var _ =
+        Kit.inThread(() -> {
+          try (from;
+              to) {
+            byte[] buffer = new byte[1 << 16];
+            while (true) {
+              int length = from.getInputStream().read(buffer);
+              String text =
+                  length < 0 ? null : filter.apply(new String(buffer, 0, length, ISO_8859_1));
+              if (text == null) {
+                return null;
               }
-            });
+              Thread.sleep(length / bytesPerMs);
+              to.getOutputStream().write(text.getBytes(ISO_8859_1));
+            }
+          } finally {
+            connections.remove(from);
+          }
+        });
   }
 
   int port() {
