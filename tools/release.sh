@@ -137,7 +137,7 @@ mv "$stage"/js/*.tgz "$out"
 sed -i "s|^  <version>.*<|  <version>$library_version<|" "$stage"/java/{,starter/}pom.xml
 mvn --batch-mode --quiet --file "$stage/java/all.xml" package -Dmaven.test.skip -Dproject.build.outputTimestamp="$SOURCE_DATE_EPOCH"
 mv "$stage"/java/{,starter/}target/hapax-*.jar "$out"
-# Without its POM, Maven 3.8 installs a jar as if it had no dependencies.
+# The commands of docs/operating/install.md install each jar with its POM.
 cp "$stage/java/pom.xml" "$out/hapax-client-$library_version.pom"
 cp "$stage/java/starter/pom.xml" "$out/hapax-spring-boot-starter-$library_version.pom"
 
