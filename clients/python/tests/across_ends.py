@@ -12,8 +12,8 @@ import pytest
 from kit import PACKAGE, Server
 
 TAGGED = "celery with a tagged value"
-# The fingerprints that the README says depend on the version of Python, each with its way out. The text of the address
-# is left out, because patch releases have changed it too: 3.11.7 differs from both ends.
+# The fingerprints that docs/versions.md says depend on the version of Python, each with its way out. The text of the
+# address is left out, because patch releases have changed it too.
 FRAGILE = """
 import http, ipaddress, json, sys, hapax, redis
 

@@ -97,7 +97,7 @@ func (cs Conditions) ExcludeUpload(r *http.Request, body io.Reader) bool {
 		return false
 	}
 	part, err := multipart.NewReader(body, LenientBoundary(contentType)).NextRawPart()
-	if err != nil || part.FormName() != operationsField {
+	if err != nil || formName(part) != operationsField {
 		return false
 	}
 	operations, err := io.ReadAll(part)

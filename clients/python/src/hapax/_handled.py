@@ -83,7 +83,7 @@ def _own_status(error: Any, sent_status: int) -> int | None:
 def watch_signals() -> None:
     """Django and Flask send a signal for an exception that they answer with 500."""
     for module in "django.core.signals", "flask.signals":
-        with contextlib.suppress(KeyError, RuntimeError):  # not in use, or an old Flask without blinker
+        with contextlib.suppress(KeyError):  # not in use
             sys.modules[module].got_request_exception.connect(_note_unhandled)
 
 
