@@ -117,7 +117,7 @@ func TestGatewayWithConnect(t *testing.T) {
 	}
 }
 
-// Connect's Python client gzips each request, with the time in gzip's header.
+// Connect's Python client gzips each request. Before Python 3.14, gzip's header has the time.
 func TestRetriesOfConnectInPython(t *testing.T) {
 	t.Parallel()
 	dir, p := t.TempDir(), startConnectGo(t)

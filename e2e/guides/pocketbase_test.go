@@ -16,7 +16,7 @@ import (
 
 const (
 	// pocketBaseProgram is the package from which PocketBase builds its releases.
-	pocketBaseProgram = "github.com/pocketbase/pocketbase/examples/base@v0.36.8"
+	pocketBaseProgram = "github.com/pocketbase/pocketbase/examples/base@v0.40.4"
 	pocketPassword    = "a long password"
 	pocketOrders      = "/api/collections/orders/records"
 )

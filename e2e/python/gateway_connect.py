@@ -3,8 +3,9 @@
 For each protocol and method, it prints what became of a call, of its retry, and of another order with the same key.
 """
 
+import functools
+import gzip
 import sys
-import time
 from unittest import mock
 
 from connectrpc.client import ConnectClientSync
@@ -41,6 +42,7 @@ for protocol in (ProtocolType.CONNECT, ProtocolType.GRPC_WEB):
         for name in ("Pay", "Watch"):
             answers = []
             for minute, order in enumerate(("book", "book", "pen")):
-                with mock.patch("time.time", return_value=time.time() + 60 * minute):
+                # A caller with Python 3.13 or older puts the time into gzip's header.
+                with mock.patch("gzip.compress", functools.partial(gzip.compress, mtime=1 + 60 * minute)):
                     answers.append(call(client, name, f"{prefix}-{protocol.name}-{name}", order))
             print(f"{protocol.name}-{name}: {', '.join(answers)}")
