@@ -46,7 +46,7 @@ class LanguagesTest {
         "-ec",
         """
         cd clients/js
-        cp -r src build.mjs package*.json "$1" "$0"
+        cp -r src build.mjs tsconfig.json package*.json "$1" "$0"
         ln -s "$PWD/node_modules" "$0"
         cd "$0"
         node build.mjs --no-types
