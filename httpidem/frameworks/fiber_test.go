@@ -132,7 +132,7 @@ func TestFibersTimeoutFreesNoKey(t *testing.T) {
 	app.Post("/", fiberidem.Middleware(newShop(t, nil).once), timeout.New(waitsForTheBank, timeout.Config{Timeout: time.Millisecond}))
 	address := listen(t, app)
 	first, _ := postTo(t, address, nil, "pay")
-	require.Equal(t, http.StatusRequestTimeout, first.StatusCode)
-	_, retry := postTo(t, address, nil, "pay")
-	require.Contains(t, retry, "outcome-unknown")
+	require.Contains(t, []int{408, 503}, first.StatusCode) // it depends on the version of Fiber
+	retry, body := postTo(t, address, nil, "pay")
+	require.Contains(t, body, "outcome-unknown", retry.Status)
 }

@@ -45,6 +45,10 @@ func (c Chain) Serve(ctx context.Context, once func(http.Handler) http.Handler) 
 		c.Request.Header.Del("Accept-Encoding") // a retry may not accept a response that inner middleware compresses
 		defer c.Request.Header.Set("Accept-Encoding", outer.Header.Get("Accept-Encoding"))
 		err = c.Next()
+		if c.hasTimedOut() {
+			httpidem.OutcomeUnknown(r.Context())
+			return
+		}
 		if err != nil {
 			bodyAtError = bytes.Clone(c.Response.Body())
 			succeeded := len(bodyAtError) > 0 && c.Response.StatusCode() < http.StatusBadRequest
@@ -52,7 +56,7 @@ func (c Chain) Serve(ctx context.Context, once func(http.Handler) http.Handler) 
 		}
 		err = cmp.Or(err, c.copyResponse(r.Context(), w))
 	})).ServeHTTP(answer, outer)
-	if answer.status == 0 {
+	if answer.status == 0 || c.hasTimedOut() {
 		return err
 	}
 	if err != nil && answer.status != c.Response.StatusCode() {
@@ -64,6 +68,10 @@ func (c Chain) Serve(ctx context.Context, once func(http.Handler) http.Handler) 
 	}
 	return err
 }
+
+// hasTimedOut reports whether a timeout has answered in place of the handler. The handler then still runs and owns
+// c.Response, which the client never gets.
+func (c Chain) hasTimedOut() bool { return c.LastTimeoutErrorResponse() != nil }
 
 func (c Chain) setResponse(answer *response) {
 	for name := range c.responseHeader() {
