@@ -24,7 +24,7 @@ const texts = [
   'json',
   '9007199254740993',
 ];
-// After the name "\\", JSON.parse of early Node 26 takes other escaped names for it: nodejs/node#63785.
+// In early Node 26, JSON.parse can mistake an escaped name for an earlier name "\\": nodejs/node#63785.
 const confusesNames = ['\\', '"'].some((name) => !(name in JSON.parse(JSON.stringify({ probe: 0, [name]: 0 }))));
 const names = confusesNames ? texts.filter((text) => text !== '\\') : texts;
 const json = [null, true, false, 0, 1, -1, 0.1, 1e21, 5e-324, 2 ** 53, 2 ** 63, ...texts];

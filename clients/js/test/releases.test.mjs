@@ -1,5 +1,5 @@
 // A retry after an upgrade finds the record that the package of a release has stored.
-// Those of v0.14 are also what it stores on Node 20.12, its oldest runtime, so this covers an upgrade of Node too.
+// v0.14 stores the same records on Node 20.12, so this also covers an upgrade of Node.
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
