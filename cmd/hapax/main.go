@@ -68,6 +68,7 @@ func newRoot() *cobra.Command {
 	root.Version = version
 	root.SetVersionTemplate("hapax {{.Version}}\n")
 	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SetUsageFunc(withPlainSwitches(root.UsageFunc()))
 	for _, command := range commands {
 		root.AddCommand(command())
 	}

@@ -33,6 +33,11 @@ func TestAWrongWordGetsAdvice(t *testing.T) {
 	}
 }
 
+func TestHelpListsASwitchByItsNameAlone(t *testing.T) {
+	require.Contains(t, cobraHelp(t, "hapax ops resolve"), "--happened  ")
+	require.Contains(t, cobraHelp(t, "hapax gateway"), "--check-config  ")
+}
+
 func TestTheReferenceHasTheFlagsOfTheGateway(t *testing.T) {
 	names := func(pattern, text string) (found []string) {
 		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
