@@ -78,7 +78,7 @@ func Find(ctx context.Context, c Store, r Request) (Operation, error) {
 }
 
 func (r Request) notFound() error {
-	return fmt.Errorf("%w: no record has the Idempotency-Key %s", ErrNotFound, QuoteKey(r.operation().Key))
+	return fmt.Errorf("%w: no record has the Idempotency-Key %s with this caller, prefix and route", ErrNotFound, QuoteKey(r.operation().Key))
 }
 
 func (r Request) lastHop(ctx context.Context, c Store, id string) (Operation, error) {
