@@ -22,10 +22,8 @@ func TestNodeFarBehindCatchesUpOnATightDisk(t *testing.T) {
 		_, _ = rand.NewChaCha8([32]byte{byte(n)}).Read(b) // it cannot fail
 		return string(b)
 	}
-	places := harness.Loopback(t)
-	dir, enlarge := harness.SmallDisk(t)
-	enlarge()
-	places[0].Dir = dir
+	places := inMemory(t)
+	dir := places[0].Dir
 	c := harness.NewClusterAt(t, places, append([]string{"--wal-segment-size", "1mb", "--repl-backlog-size", "1mb"}, harness.EveryRecordOnDisk...)...)
 	tight, leader, other := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	leader.Lead()

@@ -8,10 +8,23 @@ import (
 	"github.com/hapaxkv/hapax/e2e/harness"
 )
 
+// inMemory gives each node its own file system in memory. If only one had that, a leader on a busy disk would find its
+// own disk slow, and hand over in the middle of the test.
+func inMemory(t *testing.T) [3]harness.Place {
+	t.Helper()
+	places := harness.Loopback(t)
+	for i := range places {
+		dir, enlarge := harness.SmallDisk(t)
+		enlarge()
+		places[i].Dir = dir
+	}
+	return places
+}
+
 // A follower without room gets no deletes. After FLUSHALL, a small snapshot of the leader replaces its files.
 func TestFullFollowerComesBackAfterFlushall(t *testing.T) {
 	t.Parallel()
-	places := harness.Loopback(t)
+	places := inMemory(t)
 	places[0].Dir, _ = harness.SmallDisk(t)
 	c := harness.NewClusterAt(t, places, "--wal-segment-size", "4mb", "--cluster-node-timeout", "500")
 	small := c.Nodes[0]
