@@ -324,6 +324,9 @@ func (c *crowd) judge(t *thing, replies []string) {
 			if !t.kind.ordered {
 				slices.Sort(words)
 			}
+			if t.kind.name == "dedup" && len(words) == 0 && reply != "$-1\r\n" {
+				words = []string{"claim"} // lost slots can have half a move, which ends between CLAIM and ACCEPT
+			}
 			got[i] = strings.Join(words, " ")
 		}
 		if possible := t.possible(x.tMilli); !slices.Contains(possible, got) && !slices.Contains(possible, anything) {
