@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { after, describe, test } from 'node:test';
 import * as powertools from '@aws-lambda-powertools/idempotency';
 import { makeHandlerIdempotent } from '@aws-lambda-powertools/idempotency/middleware';
-import { Client, didNotHappen, happened, NothingDoneError, StoreUnavailableError } from '@hapaxkv/client';
+import { Client, didNotHappen, happened, NothingDoneError, ServerError, StoreUnavailableError } from '@hapaxkv/client';
 import { idempotent } from '@hapaxkv/client/bullmq';
 import { HapaxPersistenceLayer } from '@hapaxkv/client/powertools';
 import middy from '@middy/core';
@@ -21,6 +21,7 @@ import {
   newKey,
   patient,
   start,
+  startProxy,
   startServer,
   steer,
 } from './kit.mjs';
@@ -182,6 +183,29 @@ describe('BullMQ', { concurrency: true }, () => {
       Object.keys(runs).map(async (name) => ended(await queue.add(name, {}, { attempts: 2 }))),
     );
     assert.deepEqual([values, runs], [['found', 'ran'], { found: 1, lost: 2 }]);
+  });
+
+  test('an outage just before the question to the reconciler delays a job, and a missing permission fails it', async (t) => {
+    const proxy = await startProxy(t, server.port);
+    const client = new Client(libraries.ioredis(t, proxy.port), patient);
+    steer(client, proxy);
+    const options = { reconcile: () => happened('paid'), reconcileAfterMs: 0 };
+    const processor = idempotent(client, () => assert.fail('timeout'), options);
+    const job = { id: '1', data: {}, timestamp: 1, queueQualifiedName: newKey(), moveToDelayed: t.mock.fn() };
+    await assert.rejects(processor(job), /timeout/);
+
+    const { store } = client.runner;
+    const look = store.look.bind(store);
+    const { mock } = t.mock.method(store, 'look');
+    mock.mockImplementationOnce((...args) => (proxy.cut(), look(...args)));
+    await assert.rejects(processor(job), { name: 'DelayedError' });
+    assert.equal(job.moveToDelayed.mock.callCount(), 1);
+    proxy.restore();
+
+    // This error stays, so a job that waited would run again when its record has expired.
+    mock.mockImplementationOnce(async () => ({ kind: 'refused', error: new ServerError('NOPERM') }));
+    await assert.rejects(processor(job), { name: 'UnrecoverableError' });
+    assert.equal(await processor(job), 'paid');
   });
 
   test('a job does not wait for its reconciler until the outcome is forgotten', async (t) => {
