@@ -195,6 +195,17 @@ def test_an_answer_that_the_server_cannot_apply(connect, proxy, db, key, unknown
     assert "too old" in note(db, key)["detail"]
 
 
+@pytest.mark.parametrize("word", ["WITHTOKENS", "RECONCILED"])
+@pytest.mark.parametrize(("fault", "retryable"), [("request", True), ("forbid", False)])
+def test_only_an_outage_during_reconciliation_is_retryable(connect, proxy, key, unknown, word, fault, retryable):
+    client, options = connect(proxy), {"reconcile": lambda attempt: hapax.Happened("paid"), **AT_ONCE}
+    proxy.lose(fault, word)
+    with pytest.raises(hapax.OutcomeUnknown) as raised:
+        client.run(key, never, **options)
+    assert raised.value.retryable is retryable
+    assert client.run(key, never, **options).value == "paid"
+
+
 def test_bad_options_send_nothing(proxy):
     async def coroutine(attempt):
         pass

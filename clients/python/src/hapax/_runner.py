@@ -189,6 +189,7 @@ class Attempt:
         self._result = b""
         self._forget = False  # the release drops the fingerprint
         self._failure: Exception | None = None  # of the last call
+        self._reconciling_was_cut = False  # by an outage, so a retry gets further
         self._renewal: Job | None = None
 
     async def begin(self) -> Attempt | Replay | None:
@@ -218,8 +219,9 @@ class Attempt:
         if outcome is Outcome.REPLAY:
             return Replay(self.spec.key, record.result)
         error = _error(outcome, self.spec, failure)
-        if isinstance(error, OutcomeUnknown) and self._reconciler and not failure:
-            error.retryable = self._resolution is None  # the reconciler's turn has not come
+        if isinstance(error, OutcomeUnknown) and self._reconciler:
+            is_too_early = not failure and self._resolution is None  # the reconciler's turn has not come
+            error.retryable = is_too_early or self._reconciling_was_cut
         if isinstance(error, InProgress):
             error._lapsed = record.reply.kind is Kind.LAPSED
         raise error
@@ -292,6 +294,7 @@ class Attempt:
             reply, self._failure = await self._perform(call), None
         except CallFailed as error:
             reply, self._failure = Reply(error.kind), error
+            self._reconciling_was_cut |= error.is_outage and call.step in (Step.LOOK, Step.RESOLVE)
         self._machine.receive(_clock.now_ms(), reply)
 
     async def _perform(self, call: Call) -> Reply:

@@ -203,7 +203,7 @@ class ServerStore:
             return await self._connection.send_to_leader(*command, limit_s=limit_ms / 1000)
         except Unanswered as error:
             kind = Kind.NO_REPLY if error.sent else Kind.REFUSED
-            raise CallFailed(kind, f"the Hapax server did not answer: {error}") from error
+            raise CallFailed(kind, f"the Hapax server did not answer: {error}", is_outage=True) from error
         except RedisError as error:
             if has_code(error, "STALE", "SETTLED"):
                 raise CallFailed(Kind.STALE, error) from error

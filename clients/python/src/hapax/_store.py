@@ -43,9 +43,9 @@ class Resolution(NamedTuple):
 class CallFailed(Exception):
     """A call has ended with the reply STALE, NO_REPLY, REFUSED or BROKEN."""
 
-    def __init__(self, kind: Kind, reason: object) -> None:
+    def __init__(self, kind: Kind, reason: object, is_outage: bool = False) -> None:
         super().__init__(str(reason))
-        self.kind = kind
+        self.kind, self.is_outage = kind, is_outage
 
 
 class Store(Protocol):
