@@ -95,10 +95,26 @@ type fare struct {
 
 func (f fare) MarshalJSON() ([]byte, error) { return json.Marshal(f.String() + " " + f.Currency) }
 
+// toll is like fare, but its embedded field lacks AppendText, which JSON prefers.
+type toll struct {
+	tollGate
+	Currency string
+}
+
+type tollGate struct{}
+
+func (tollGate) MarshalText() ([]byte, error) { return []byte("north"), nil }
+
+func (t toll) MarshalJSON() ([]byte, error) { return json.Marshal(t.Currency) }
+
 func TestAKeyThatLosesItsOwnMarshalJSON(t *testing.T) {
-	in := func(currency string) any { return map[fare]int{{netip.IPv6Loopback(), currency}: 1} }
-	require.False(t, same(t, in("EUR"), in("USD")))
-	require.True(t, same(t, in("EUR"), in("EUR")))
+	for _, in := range []func(currency string) any{
+		func(currency string) any { return map[fare]int{{netip.IPv6Loopback(), currency}: 1} },
+		func(currency string) any { return map[toll]int{{Currency: currency}: 1} },
+	} {
+		require.False(t, same(t, in("EUR"), in("USD")))
+		require.True(t, same(t, in("EUR"), in("EUR")))
+	}
 }
 
 // Since Go 1.27, the option embed moves the fields of Fee into the order, whose own Cents then hide those of the fee.
