@@ -5,8 +5,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// withPlainSwitches makes usage list a switch by its name alone. pflag would add "[=true|false]", which suggests that
-// --happened=false is a decision.
+// withPlainSwitches removes "[=true|false]" from the help of boolean flags. That suffix suggests that --happened=false
+// means --did-not-happen.
 func withPlainSwitches(usage func(*cobra.Command) error) func(*cobra.Command) error {
 	return func(cmd *cobra.Command) error {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -18,5 +18,5 @@ func withPlainSwitches(usage func(*cobra.Command) error) func(*cobra.Command) er
 	}
 }
 
-// plainSwitch hides the method IsBoolFlag, by which pflag chooses that suffix.
+// plainSwitch hides a value's method IsBoolFlag. pflag adds the suffix only if it finds that method.
 type plainSwitch struct{ pflag.Value }

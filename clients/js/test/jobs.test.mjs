@@ -202,7 +202,7 @@ describe('BullMQ', { concurrency: true }, () => {
     assert.equal(job.moveToDelayed.mock.callCount(), 1);
     proxy.restore();
 
-    // This error stays, so a job that waited would run again when its record has expired.
+    // A missing permission does not go away. A delayed job would wait until its record expires, and then run again.
     mock.mockImplementationOnce(async () => ({ kind: 'refused', error: new ServerError('NOPERM') }));
     await assert.rejects(processor(job), { name: 'UnrecoverableError' });
     assert.equal(await processor(job), 'paid');
