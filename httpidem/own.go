@@ -126,11 +126,21 @@ func (o *owned) whyNotStored(status int) stored.Reason {
 		return 0
 	case status < 200 && o.op.Mode == operation.Hold: // no answer says that nothing was done
 		return stored.Aborted
-	case status == http.StatusRequestTimeout && o.op.Mode == operation.Hold:
-		// The whole body has arrived, so this comes from a timeout such as Fiber's, and the handler may have paid.
+	case o.op.Mode == operation.Hold && o.mayBeTimeout(status):
 		return stored.Aborted
 	}
 	return stored.Excluded
+}
+
+// mayBeTimeout reports whether a timeout may have answered in place of the handler, which can still pay.
+func (o *owned) mayBeTimeout(status int) bool {
+	switch {
+	case status == http.StatusRequestTimeout: // the whole body has arrived, so the client is not the cause
+		return true
+	case o.claim.Profile != httpop.ACP || httpop.IsACPError(o.out.body):
+		return false
+	}
+	return status == http.StatusGatewayTimeout || status == http.StatusServiceUnavailable && canonical(o.out.sent)["Retry-After"] == nil
 }
 
 // storesFailure reports whether a response that was made of an error ends the operation. It never frees the key (E1).

@@ -186,6 +186,16 @@ def test_vectors_of_statuses(site):
             )
 
 
+@pytest.mark.parametrize("v", VECTORS["timeoutsInHoldMode"], ids=lambda v: f"{v['profile']}-{v['status']}")
+def test_vectors_of_timeouts(site, v):
+    headers = [("Retry-After", v["retryAfter"])] if "retryAfter" in v else []
+    s = site(lambda body: (v["status"], headers, v.get("body", "").encode()), profile=v["profile"], wait=60)
+    assert s.post().status == v["status"]
+    retry = s.post()
+    assert s.runs == (2 if v["retry"] == "runs" else 1)
+    assert v["retry"] == "runs" or b"outcome-unknown" in retry.body.replace(b"_", b"-")
+
+
 def provoke(site, db, proxy, clock, name, profile):
     def make(handler=None, **settings):
         return site(handler, **{"profile": profile, "port": proxy.port, **settings})

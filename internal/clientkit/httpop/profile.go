@@ -47,6 +47,13 @@ func (p Profile) Echo(response, request http.Header) {
 	}
 }
 
+// IsACPError reports whether a body is an error of the Agentic Commerce Protocol. No proxy or timeout writes one, so it
+// is the service's own answer.
+func IsACPError(body []byte) bool {
+	var e struct{ Type, Code, Message string }
+	return json.Unmarshal(body, &e) == nil && e.Type != "" && e.Code != "" && e.Message != ""
+}
+
 // problemJSON is the body of an error in the profile IETF.
 type problemJSON struct {
 	Type     string `json:"type"`

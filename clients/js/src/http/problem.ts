@@ -125,6 +125,16 @@ export class Problem extends Error {
   }
 }
 
+/** Reports whether this is an error of the Agentic Commerce Protocol. No timeout writes one, so it is the handler's. */
+export function isAcpError(body: Buffer): boolean {
+  try {
+    const { type, code, message } = JSON.parse(body.toString()) as Record<string, unknown>;
+    return [type, code, message].every((field) => typeof field === 'string' && field !== '');
+  } catch {
+    return false;
+  }
+}
+
 /** Other middleware has read the body, and has left nothing to compare. A retry would meet the same problem. */
 export class ConsumedBody extends Problem {
   constructor() {

@@ -105,3 +105,12 @@ class Problem(Exception):
             every = dict(type=_BASE + name, title=title, status=status, detail=detail, original_status=self.original)
             body = {field: value for field, value in every.items() if value}
         return Response(status, headers, json.dumps(body, separators=(",", ":")).encode())
+
+
+def is_acp_error(body: bytes) -> bool:
+    """Whether this is an error of the Agentic Commerce Protocol. No timeout writes one, so it is the handler's own."""
+    try:
+        error = json.loads(body)
+        return all(isinstance(error[name], str) and error[name] for name in ("type", "code", "message"))
+    except ValueError, LookupError, TypeError, RecursionError:
+        return False

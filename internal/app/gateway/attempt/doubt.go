@@ -1,7 +1,6 @@
 package attempt
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -92,9 +91,7 @@ func (rt *Route) warnOfProxy(r *http.Request, res *http.Response) {
 	}
 }
 
-// isACPError reports whether the body is an error of the Agentic Commerce Protocol. No proxy writes one.
 func isACPError(res *http.Response) bool {
-	var e struct{ Type, Code, Message string }
 	body, _ := upstream.Whole(res)
-	return json.Unmarshal(body, &e) == nil && e.Type != "" && e.Code != "" && e.Message != ""
+	return httpop.IsACPError(body)
 }
