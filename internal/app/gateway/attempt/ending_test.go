@@ -116,9 +116,9 @@ func TestOnlyHoldModeDoubtsAProxysError(t *testing.T) {
 
 func TestTheLogSaysWhichSettingOrHeaderDecidesAnOutcome(t *testing.T) {
 	for h, advice := range map[*head]string{
-		headOf(503, later, "Via: 1.1 a"): "the outcome is unknown, because the header Via shows a proxy.*nothing-done-on",
+		headOf(503, later, "Via: 1.1 a"): "the outcome is unknown, because the header Via shows a proxy.*hapax ops.*nothing-done-on",
 		headOf(502):                      "stored as the result, although a proxy can answer 502.*unknown-on",
-		headOf(504):                      "unknown, because a proxy can answer 504.*upstream-proxy: none",
+		headOf(504):                      "unknown, because a proxy can answer 504.*hapax ops.*upstream-proxy: none",
 		headOf(200, says("perhaps")):     "Hapax-Outcome is not done, nothing-done or unknown",
 		headOf(401, says("perhaps")):     "Hapax-Outcome is not done, nothing-done or unknown",
 		headOf(200, says("unknown")):     "<nil>",
