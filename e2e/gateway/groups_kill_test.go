@@ -8,10 +8,12 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -121,20 +123,9 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 	if fault.side == "target" {
 		victim = target
 	}
-	sender, args := source.Leader(), append(args, "--timeout", harness.WireTimeout.String())
-	tool, leader := r.Tool().Command(args...), victim.Leader()
-	var out strings.Builder
-	tool.Stdout, tool.Stderr = &out, &out
-	err := tool.Start()
-	if err != nil {
-		r.T.Fatal(err)
-	}
-	running, ended := context.WithCancel(context.Background())
-	go func() {
-		defer ended()
-		err = tool.Wait()
-	}()
-	for !killed && running.Err() == nil {
+	sender, leader := source.Leader(), victim.Leader()
+	tool := r.startTool(args)
+	for limit := r.Clock.Now().Add(harness.WireTimeout); !killed && !tool.ended.Load() && r.Clock.Now().Before(limit); {
 		time.Sleep(time.Millisecond)
 		var report slotmap.Report
 		killed = json.Unmarshal([]byte(sender.Text("CLUSTER", "GROUPS")), &report) == nil && moveStages[stage](report)
@@ -144,9 +135,8 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 	case !killed:
 	case fault.side == "tool":
 		tool.Process.Kill()
-		<-running.Done()
-		err = nil
-		r.Tool().Want(0, "", args...)
+		r.awaitTool(tool, target)
+		tool = r.startTool(args)
 	case fault.whole:
 		for _, n := range victim.Nodes {
 			n.Cmd.Process.Kill() // all at once
@@ -158,15 +148,43 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 		victim.Leader()
 		leader.Launch()
 	}
-	if <-running.Done(); err != nil {
-		r.T.Fatalf("hapax cluster %q: %v\n%s", args, err, &out)
+	if r.awaitTool(tool, target); tool.err != nil {
+		r.T.Fatalf("hapax cluster %q: %v\n%s", args, tool.err, &tool.out)
 	}
 	if want := map[string]int{"rebalance": slotmap.Slots / 2}[args[0]]; slotmap.Count(source.Report().State.Runs.Held()) != want {
-		r.T.Fatalf("after hapax cluster %q, the source does not have %d slots:\n%s", args, want, &out)
+		r.T.Fatalf("after hapax cluster %q, the source does not have %d slots:\n%s", args, want, &tool.out)
 	}
 	r.AwaitAll()
 	r.AwaitGood()
 	return killed
+}
+
+// toolRun is a process of hapax cluster. Read out and err only after it has ended.
+type toolRun struct {
+	*exec.Cmd
+	out   strings.Builder
+	err   error
+	ended atomic.Bool
+}
+
+// startTool takes the tool's own time limit out of the way, because that is on the machine's clock. awaitTool has one on
+// the groups' clock.
+func (r *groupsRun) startTool(args []string) *toolRun {
+	tool := &toolRun{Cmd: r.Tool().Command(append(args, "--timeout", "24h")...)}
+	tool.Stdout, tool.Stderr = &tool.out, &tool.out
+	if err := tool.Start(); err != nil {
+		r.T.Fatal(err)
+	}
+	go func() {
+		tool.err = tool.Wait()
+		tool.ended.Store(true)
+	}()
+	return tool
+}
+
+func (r *groupsRun) awaitTool(tool *toolRun, target *harness.Cluster) {
+	slots := func() int64 { return int64(slotmap.Count(target.Report().State.Runs.Held())) }
+	r.WaitForWork(slots, tool.ended.Load, "hapax cluster neither moves slots nor ends")
 }
 
 func (r *groupsRun) checkLedger() {

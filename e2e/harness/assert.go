@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/testkit/pace"
 )
 
 func WantEqual(t *testing.T, want, got any) {
@@ -26,21 +28,37 @@ func WantText(t *testing.T, what, got string, parts ...string) {
 // WaitFor waits until the server has done something by itself.
 func WaitFor(t *testing.T, happened func() bool, complaint string) {
 	t.Helper()
-	WaitForWork(t, func() int64 { return 0 }, happened, complaint)
+	WaitForWork(t, noSteps, happened, complaint)
 }
 
 // WaitForWork is WaitFor for an event that takes many steps. The time limit starts again whenever steps grows.
 func WaitForWork(t *testing.T, steps func() int64, happened func() bool, complaint string) {
 	t.Helper()
+	waitOn(t, nil, steps, happened, complaint)
+}
+
+// waitOn is WaitForWork with its time limit on this clock.
+func waitOn(t *testing.T, clock *pace.Clock, steps func() int64, happened func() bool, complaint string) {
+	t.Helper()
 	began, most := time.Now(), steps()
-	for moved := began; !happened(); time.Sleep(pollPause(began)) {
+	for moved := timeOn(clock); !happened(); time.Sleep(pollPause(began)) {
 		if now := steps(); now > most {
-			moved, most = time.Now(), now
-		} else if time.Since(moved) > WireTimeout {
+			moved, most = timeOn(clock), now
+		} else if timeOn(clock).Sub(moved) > WireTimeout {
 			t.Fatal(complaint)
 		}
 	}
 }
+
+// timeOn reads a clock. Nil is the machine's.
+func timeOn(clock *pace.Clock) time.Time {
+	if clock == nil {
+		return time.Now()
+	}
+	return clock.Now()
+}
+
+func noSteps() int64 { return 0 }
 
 // pollPause grows from 1 to 20 ms while a test waits, so that a long wait leaves the processors to other tests.
 func pollPause(began time.Time) time.Duration {

@@ -176,10 +176,16 @@ func AskOn(c net.Conn, args ...string) string {
 // there.
 func Leads(c net.Conn) bool { return AskOn(c, "SET", "written", "1") == "+OK" }
 
+// waitFor is WaitFor on the cluster's clock, so a stall of the machine does not use up its time limit.
+func (c *Cluster) waitFor(happened func() bool, complaint string) {
+	c.T.Helper()
+	waitOn(c.T, c.Clock, noSteps, happened, complaint)
+}
+
 // Leader waits until a node accepts writes, and returns it.
 func (c *Cluster) Leader() *ClusterNode {
 	c.T.Helper()
-	over, end := context.WithTimeout(context.Background(), WireTimeout)
+	over, end := context.WithCancel(context.Background())
 	defer end()
 	found := make(chan *ClusterNode, len(c.Nodes))
 	for _, n := range c.Nodes {
@@ -194,13 +200,15 @@ func (c *Cluster) Leader() *ClusterNode {
 			}
 		}()
 	}
-	select {
-	case n := <-found:
-		return n
-	case <-over.Done():
-		c.T.Fatal("no node accepts writes")
-		return nil
+	for limit := timeOn(c.Clock).Add(WireTimeout); timeOn(c.Clock).Before(limit); {
+		select {
+		case n := <-found:
+			return n
+		case <-time.After(time.Second):
+		}
 	}
+	c.T.Fatal("no node accepts writes")
+	return nil
 }
 
 // Ask sends one request to the leader.
@@ -225,17 +233,17 @@ func (n *ClusterNode) Lead() {
 	if leader == n {
 		return
 	}
-	WaitFor(c.T, func() bool {
+	c.waitFor(func() bool {
 		return strings.Contains(leader.Ask("INFO", "replication"), "ip="+n.Host+",port="+n.ClientPort+",state=online")
 	}, "the node does not follow")
 	c.Want("+OK", "FAILOVER", "TO", n.Host, n.ClientPort)
-	WaitFor(c.T, func() bool { return c.Leader() == n }, "the node does not lead")
+	c.waitFor(func() bool { return c.Leader() == n }, "the node does not lead")
 }
 
 // AwaitAll waits until all nodes vote. Then any one of them may fail.
 func (c *Cluster) AwaitAll() {
 	c.T.Helper()
-	WaitFor(c.T, func() bool {
+	c.waitFor(func() bool {
 		return strings.Contains(c.Leader().Ask("INFO", "replication"), "min_slaves_good_slaves:"+strconv.Itoa(len(c.Nodes)-1))
 	}, "not all nodes vote")
 }
@@ -253,9 +261,9 @@ func (n *ClusterNode) Restart(args ...string) {
 func (c *Cluster) AwaitDifferences(names string) {
 	c.T.Helper()
 	for _, n := range c.Nodes {
-		WaitFor(c.T, func() bool { return n.Ask("PING") != "" }, "the node does not answer")
+		c.waitFor(func() bool { return n.Ask("PING") != "" }, "the node does not answer")
 		w := Dial(c.T, n.Server)
-		WaitFor(c.T, func() bool { return w.Info("cluster_different_settings") == names }, "INFO does not name "+strconv.Quote(names))
+		c.waitFor(func() bool { return w.Info("cluster_different_settings") == names }, "INFO does not name "+strconv.Quote(names))
 	}
 }
 
@@ -264,7 +272,7 @@ func (n *ClusterNode) ID() string { return strings.Trim(n.Ask("CLUSTER", "MYID")
 // Forget removes a member, and waits until the leader does not know it any more.
 func (c *Cluster) Forget(id string) {
 	c.T.Helper()
-	WaitFor(c.T, func() bool {
+	c.waitFor(func() bool {
 		return strings.Contains(c.Leader().Ask("CLUSTER", "FORGET", id), "Unknown node "+id)
 	}, "the node is not removed")
 }

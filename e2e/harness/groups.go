@@ -132,6 +132,12 @@ func leadsGroup(c net.Conn) bool {
 	return strings.Contains(textOn(c, "INFO", "hapax"), "cluster_leads:1")
 }
 
+// WaitForWork has its time limit on the groups' clock, so a stall of the machine does not use it up.
+func (g *Groups) WaitForWork(steps func() int64, happened func() bool, complaint string) {
+	g.T.Helper()
+	waitOn(g.T, g.Clock, steps, happened, complaint)
+}
+
 // AwaitAll waits until all nodes vote, and all tell clients the same about all of them. All must run.
 func (g *Groups) AwaitAll() {
 	g.T.Helper()
@@ -139,7 +145,7 @@ func (g *Groups) AwaitAll() {
 		c.AwaitAll()
 	}
 	nodes := g.Nodes()
-	WaitFor(g.T, func() bool {
+	g.WaitForWork(noSteps, func() bool {
 		slots := nodes[0].Ask("CLUSTER", "SLOTS")
 		return !slices.ContainsFunc(nodes, func(n *ClusterNode) bool {
 			lines := n.Text("CLUSTER", "NODES")
@@ -178,7 +184,7 @@ func textOn(c net.Conn, args ...string) string {
 // Report returns what the leader replies to CLUSTER GROUPS.
 func (c *Cluster) Report() (r slotmap.Report) {
 	c.T.Helper()
-	WaitFor(c.T, func() bool {
+	c.waitFor(func() bool {
 		r = slotmap.Report{}
 		return json.Unmarshal([]byte(c.Leader().Text("CLUSTER", "GROUPS")), &r) == nil && r.Leads
 	}, "no leader describes the group")
@@ -191,7 +197,7 @@ func (c *Cluster) ID() string { return c.Report().State.Self.String() }
 // Owner waits until a group holds the slot.
 func (g *Groups) Owner(slot int) (owner *Cluster, held slotmap.Range) {
 	g.T.Helper()
-	WaitFor(g.T, func() bool {
+	g.WaitForWork(noSteps, func() bool {
 		for _, c := range g.All {
 			r := c.Report()
 			for _, held = range r.State.Runs.Held() {
@@ -217,7 +223,7 @@ func (g *Groups) Move(first, last int, to *Cluster) {
 	}()
 	var batch clusterops.Batch // as hapax cluster has it
 	halved := 0
-	WaitForWork(g.T, func() int64 { return int64(first + halved) }, func() bool {
+	g.WaitForWork(func() int64 { return int64(first + halved) }, func() bool {
 		from, held := g.Owner(first)
 		if from == to {
 			first = held.Last + 1
@@ -261,7 +267,7 @@ func (c *Cluster) AwaitRefusal(cause string) {
 	c.T.Helper()
 	var problems []string
 	defer func() { c.T.Logf("its problems: %q", problems) }()
-	WaitFor(c.T, func() bool {
+	c.waitFor(func() bool {
 		problems = c.Report().Problems
 		return strings.Contains(strings.Join(problems, "\n"), cause)
 	}, "the group does not say: "+cause)
@@ -304,7 +310,7 @@ func (g *Groups) AwaitGood() {
 			g.T.Logf("hapax cluster check:\n%s", out)
 		}
 	}()
-	WaitFor(g.T, func() bool {
+	g.WaitForWork(noSteps, func() bool {
 		var err error
 		out, err = g.Tool().Command("check").CombinedOutput()
 		return err == nil
