@@ -134,13 +134,11 @@ func (o *owned) whyNotStored(status int) stored.Reason {
 
 // mayBeTimeout reports whether a timeout may have answered in place of the handler, which can still pay.
 func (o *owned) mayBeTimeout(status int) bool {
-	switch {
-	case status == http.StatusRequestTimeout: // the whole body has arrived, so the client is not the cause
-		return true
-	case o.claim.Profile != httpop.ACP || httpop.IsACPError(o.out.body):
-		return false
+	if o.claim.Profile != httpop.ACP {
+		return status == http.StatusRequestTimeout // the whole body has arrived, so the client is not the cause
 	}
-	return status == http.StatusGatewayTimeout || status == http.StatusServiceUnavailable && canonical(o.out.sent)["Retry-After"] == nil
+	return httpop.IsTimeout(status) ||
+		status == http.StatusServiceUnavailable && canonical(o.out.sent)["Retry-After"] == nil && !httpop.IsACPError(o.out.body)
 }
 
 // storesFailure reports whether a response that was made of an error ends the operation. It never frees the key (E1).

@@ -13,8 +13,8 @@ const (
 	// 400, and 5xx responses are replayed. Each Stripe-Context and Stripe-Account has its own keys.
 	Stripe Profile = "stripe"
 	// ACP follows the Agentic Commerce Protocol. After a 5xx response, the next request runs again.
-	// But timeouts answer with 504, or with 503 and no Retry-After. In hold mode these leave the outcome unknown, unless
-	// the body is an error of the protocol, with a type, a code and a message.
+	// But in hold mode, the answer of a timeout leaves the outcome unknown. That is any 504, and a 503 that has neither
+	// Retry-After nor the protocol's type, code and message.
 	// Each path has its own keys.
 	// A replay or an error of the middleware repeats the Idempotency-Key and the Request-Id of its own request.
 	ACP Profile = "acp"

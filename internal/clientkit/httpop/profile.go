@@ -47,8 +47,12 @@ func (p Profile) Echo(response, request http.Header) {
 	}
 }
 
-// IsACPError reports whether a body is an error of the Agentic Commerce Protocol. No proxy or timeout writes one, so it
-// is the service's own answer.
+// IsTimeout reports whether a status says that somebody has stopped waiting. The work may go on, whatever the body says.
+func IsTimeout(status int) bool {
+	return status == http.StatusRequestTimeout || status == http.StatusGatewayTimeout
+}
+
+// IsACPError reports whether a body is an error of the Agentic Commerce Protocol. Only the service's own code writes one.
 func IsACPError(body []byte) bool {
 	var e struct{ Type, Code, Message string }
 	return json.Unmarshal(body, &e) == nil && e.Type != "" && e.Code != "" && e.Message != ""

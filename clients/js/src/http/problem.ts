@@ -125,7 +125,7 @@ export class Problem extends Error {
   }
 }
 
-/** Reports whether this is an error of the Agentic Commerce Protocol. No timeout writes one, so it is the handler's. */
+/** Reports whether this is an error of the Agentic Commerce Protocol. Only the service's own code writes one. */
 export function isAcpError(body: Buffer): boolean {
   try {
     const { type, code, message } = JSON.parse(body.toString()) as Record<string, unknown>;

@@ -108,7 +108,7 @@ class Problem(Exception):
 
 
 def is_acp_error(body: bytes) -> bool:
-    """Whether this is an error of the Agentic Commerce Protocol. No timeout writes one, so it is the handler's own."""
+    """Whether this is an error of the Agentic Commerce Protocol. Only the service's own code writes one."""
     try:
         error = json.loads(body)
         return all(isinstance(error[name], str) and error[name] for name in ("type", "code", "message"))

@@ -24,7 +24,7 @@ func (rt *Route) doubt(res *http.Response, delay upstream.Delay) string {
 		return ""
 	case proxyError.MatchString(strings.Join(h["Proxy-Status"], ",")):
 		return fmt.Sprintf("Proxy-Status says that a proxy has made this %d, perhaps after it sent the request", status)
-	case rt.Profile == httpop.ACP && isACPError(res):
+	case rt.Profile == httpop.ACP && !httpop.IsTimeout(status) && isACPError(res):
 		return ""
 	case status == http.StatusInternalServerError:
 		return rt.doubtOf500(res)

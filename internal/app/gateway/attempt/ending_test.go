@@ -101,7 +101,7 @@ func TestTheServicesOwnTimeoutFreesNoKey(t *testing.T) {
 	checkAnswers(t, []answerCase{
 		{hold, 408, nil, unknown}, {hold + ", upstream-proxy: none", 408, nil, unknown}, {holdHook, 408, nil, unknown}, {acp, 408, nil, unknown},
 		{hold, 408, lines{says("nothing-done")}, runsAgain}, {hold + ", nothing-done-on: [408]", 408, nil, runsAgain},
-		{acp, 408, lines{acpError}, runsAgain}, {lease, 408, nil, runsAgain},
+		{acp, 408, lines{acpError}, unknown}, {acp, 504, lines{acpError}, unknown}, {lease, 408, nil, runsAgain},
 	})
 }
 
