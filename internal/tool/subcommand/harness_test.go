@@ -41,6 +41,13 @@ func begin(t *testing.T, stdin string, args ...string) *running {
 		defer close(r.done)
 		r.code = Run(p)
 	}()
+	t.Cleanup(func() {
+		select {
+		case <-r.done:
+			p.background.Wait()
+		default: // the test has failed before it stopped the tool
+		}
+	})
 	return r
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
@@ -22,6 +23,10 @@ type Process struct {
 	Signals        <-chan os.Signal
 	MemoryLimit    memlimit.Limit // of the cgroup
 	Clocks         clock.Source   // nil for those of the machine
+
+	// background has the goroutines that may outlive Run. The program exits without them, but a test must wait before it
+	// removes their files.
+	background sync.WaitGroup
 }
 
 func (p *Process) path(name string) string { return hostpath.Abs(p.Dir, name) }
