@@ -25,6 +25,23 @@ func TestSpareInTheListDoesNotCountForTheMajority(t *testing.T) {
 	c.work(2 * patienceNano)
 }
 
+// The snapshot for the new node cannot end without a majority, so the voter must get the one before.
+func TestVoterGetsASnapshotThatIsOlderThanANewNode(t *testing.T) {
+	c := newBusyCluster(t, 1)
+	leader, second, third := c.roles()
+	c.kill(third)
+	for range 2 { // the leader keeps the log after the older one
+		c.work(timeoutNano)
+		leader.snapshot()
+	}
+	added := c.add(0)
+	c.until("the new node is a member", func() bool { return c.reportOf(added).ID != 0 })
+	c.kill(second)
+	c.restart(third, 0)
+	c.work(2 * patienceNano)
+	c.until("the new node has caught up", func() bool { return c.isCurrent(added) })
+}
+
 func TestNodeSaysThatItWaitsForVoters(t *testing.T) {
 	c := newBusyCluster(t, 1)
 	for _, n := range c.nodes {

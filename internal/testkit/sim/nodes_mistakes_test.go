@@ -168,16 +168,36 @@ func TestAllVotesAtOnce(t *testing.T) {
 	require.NotNil(t, c.leader())
 }
 
+// withFollowerOutOfSpace returns a cluster whose second node has no space for the leader's entries, or for all its data.
+func withFollowerOutOfSpace(t *testing.T) (c *cluster, leader, second *node) {
+	c, leader, second, _ = calmCluster(t)
+	for range 60 {
+		require.Regexp(t, `^:\d`, leader.say(pushLarge))
+	}
+	leader.outgrow(second)
+	second.fs.Full(false)
+	second.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
+	return c, leader, second
+}
+
+// No snapshot would fit such a node, so the leader would take one after the other.
+func TestRemovedNodeGetsNoRelief(t *testing.T) {
+	c, leader, second := withFollowerOutOfSpace(t)
+	require.NoError(t, leader.process.Forget(second.id, 0))
+	c.rounds(5, c.nodes...)
+	require.Equal(t, "+OK\r\n", leader.say("FLUSHALL"))
+	snapshots := leader.eng.Snapshots.Status().Started
+	shortage, lacks := second.eng.Shortage()
+	require.True(t, lacks)
+	leader.eng.Sender.Relieve(second.id, shortage)
+	c.rounds(20, c.nodes...)
+	require.Equal(t, snapshots, leader.eng.Snapshots.Status().Started)
+}
+
 // A node without space takes a small snapshot instead of its files, whenever its power fails.
 func TestReliefAtEveryCrashPoint(t *testing.T) {
 	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
-		c, leader, second, _ := calmCluster(t)
-		for range 60 {
-			require.Regexp(t, `^:\d`, leader.say(pushLarge))
-		}
-		leader.outgrow(second)
-		second.fs.Full(false)
-		second.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
+		c, leader, second := withFollowerOutOfSpace(t)
 		relieve := func() {
 			shortage, _ := second.eng.Shortage()
 			leader.eng.Sender.Relieve(second.id, shortage)
