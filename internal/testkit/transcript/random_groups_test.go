@@ -70,12 +70,18 @@ func TestGroupsAsInRedis(t *testing.T) {
 	forEachSeed(t, redisSince("8.8"), func(t *testing.T, g *generator, p *pair, hapax *memory, redis *oracle) {
 		wanted, published := listen(t, redis, "EAn"), listen(t, hapax, "EAn")
 		var past string
+		var exchanged bool
 		for range differentialSteps {
 			if g.rnd.IntN(100) == 0 {
 				p.exchange(t, "x0")
-				past += "exchanged\n"
+				past, exchanged = past+"exchanged\n", true
 			}
 			args := g.groupCommand()
+			exchanged = exchanged && !slices.Equal(args, []string{"DEL", "x0"})
+			// Hapax dumps no deleted entries, so it cannot know whether the last node of Redis still ends with one.
+			if exchanged && slices.Contains(args, "x0") && slices.ContainsFunc(args, func(a string) bool { return strings.EqualFold(a, "MINID") }) {
+				args = slices.DeleteFunc(args, func(a string) bool { return a == "~" })
+			}
 			past = past[max(0, len(past)-4000):] + fmt.Sprintf("%q\n", args)
 			h, r := p.both(t, args...)
 			require.Equal(t, comparablePart(args, r).String(), comparablePart(args, h).String(), past)
