@@ -71,6 +71,8 @@ func TestGatewayInTheREADME(t *testing.T) {
 	testserver.Need(t, "python3")
 	_, text := readmeParts(t)
 	dir, script := t.TempDir(), "make() { :; }\n" // bin/hapax is there already
+	// On a slow machine, Python may need longer to start than curl's retries last.
+	script += `curl() { while ! (: </dev/tcp/127.0.0.1/3000) 2>&- && kill -0 %1; do sleep 0.1; done; command curl "$@"; }` + "\n"
 	for _, b := range harness.FencedBlocks(text, "sh") {
 		script += b.Text
 	}

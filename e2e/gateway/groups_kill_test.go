@@ -124,6 +124,7 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 		victim = target
 	}
 	sender, leader := source.Leader(), victim.Leader()
+	records := lastRecord(leader)
 	tool := r.startTool(args)
 	for limit := r.Clock.Now().Add(harness.WireTimeout); !killed && !tool.ended.Load() && r.Clock.Now().Before(limit); {
 		time.Sleep(time.Millisecond)
@@ -148,6 +149,7 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 		victim.Leader()
 		leader.Launch()
 	}
+	r.awaitReplay(victim, records)
 	if r.awaitTool(tool, target); tool.err != nil {
 		r.T.Fatalf("hapax cluster %q: %v\n%s", args, tool.err, &tool.out)
 	}
@@ -157,6 +159,25 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 	r.AwaitAll()
 	r.AwaitGood()
 	return killed
+}
+
+// awaitReplay waits until each node has applied so many records again. The data grows during the test, so on a slow machine
+// that takes longer than any fixed limit.
+func (r *groupsRun) awaitReplay(c *harness.Cluster, records int64) {
+	applied := func() (sum int64) {
+		for _, n := range c.Nodes {
+			sum += min(lastRecord(n), records)
+		}
+		return sum
+	}
+	r.WaitForWork(applied, func() bool { return applied() == records*int64(len(c.Nodes)) }, "a node does not apply its log")
+}
+
+// lastRecord returns 0 if the node does not answer.
+func lastRecord(n *harness.ClusterNode) (lsn int64) {
+	_, offset, _ := strings.Cut(n.Text("INFO", "replication"), "master_repl_offset:")
+	fmt.Sscan(offset, &lsn)
+	return lsn
 }
 
 // toolRun is a process of hapax cluster. Read out and err only after it has ended.
