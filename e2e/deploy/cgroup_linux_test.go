@@ -223,7 +223,5 @@ func TestAnInboxTakesTheLargestEventsWithinItsMemoryLimit(t *testing.T) {
 		both.Wait()
 		harness.WaitFor(t, func() bool { return service.Served() == int64(sent+2) }, "the events are not delivered")
 	}
-	// The kernel drops the pages of the program's file before it kills. With them, the peak is so near the limit that the pace
-	// of the garbage collector would decide this test.
-	wantPeakBelow(g.Server, "the inbox", limitBytes+g.Memory("RssFile"))
+	wantPeakBelow(g.Server, "the inbox", limitBytes)
 }
