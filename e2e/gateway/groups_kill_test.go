@@ -161,7 +161,7 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 	return killed
 }
 
-// awaitReplay waits until each node has applied so many records again. The data grows during the test, so on a slow machine
+// awaitReplay waits until each node has applied its log up to this record. The data grows during the test, so on a slow machine
 // that takes longer than any fixed limit.
 func (r *groupsRun) awaitReplay(c *harness.Cluster, records int64) {
 	applied := func() (sum int64) {
