@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -28,6 +29,37 @@ func TestTwiceAroundAHandler(t *testing.T) {
 		h, _ := wrapIn(t, backends[0], Config{}, inner.ServeHTTP)
 		wantReply(t, send(h, post(name, "a")), 201, "done", false)
 		wantReply(t, send(h, post(name, "a")), 201, "done", true)
+	}
+}
+
+// The middleware around the router takes a PUT by default, although the route has its own.
+func TestTwiceWithOtherSettings(t *testing.T) {
+	t.Parallel()
+	const day = 24 * time.Hour
+	c := connect(t, testserver.Start(t).Addr)
+	for name, x := range map[string]struct {
+		outer, inner    Backend
+		retention, kept time.Duration
+		status          int
+	}{
+		"a longer retention":  {Hold(c), Hold(c), 7 * day, 7 * day, 201},
+		"a shorter retention": {Hold(c), Hold(c), time.Hour, day, 201},
+		"a weaker mode":       {Hold(c), Lease(c), 7 * day, 7 * day, 201},
+		"a safer mode":        {Lease(c), Hold(c), day, 0, 503},
+	} {
+		t.Run(name, func(t *testing.T) {
+			prefix := t.Name() + ":"
+			inner, _ := wrapIn(t, x.inner, Config{KeyPrefix: prefix, Methods: []string{"PUT"}, Retention: x.retention}, says(201, "done"))
+			h, _ := wrapIn(t, x.outer, Config{KeyPrefix: prefix}, inner.ServeHTTP)
+			r := post("k", "a")
+			r.Method = http.MethodPut
+			require.Equal(t, x.status, send(h, r).StatusCode)
+			if x.kept > 0 {
+				keys := c.Redis().Keys(t.Context(), prefix+"*}").Val()
+				require.Len(t, keys, 1)
+				assert.Equal(t, x.kept, c.Redis().PTTL(t.Context(), keys[0]).Val().Round(time.Hour))
+			}
+		})
 	}
 }
 

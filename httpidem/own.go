@@ -35,7 +35,7 @@ func (q *request) own(op *operation.Operation) {
 	}
 	op.Keep(func(error) { stop(ErrOwnershipLost) })
 
-	ctx = context.WithValue(ctx, q.owned, q.m.backend)
+	ctx = context.WithValue(ctx, q.owned, o)
 	o.running.Operation = Operation{ID: q.claim.ID, Fence: op.Fence}
 	ctx = context.WithValue(ctx, operationKey{}, &o.running)
 	if q.m.MaxRun > 0 {

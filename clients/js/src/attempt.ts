@@ -101,6 +101,7 @@ export class Attempt {
   #finding: Finding = { kind: 'unknown' };
   #result: Buffer | undefined;
   #keepsLonger = false;
+  #keepForMs = 0;
   #forgets = false;
   #error: unknown;
   #renewal?: Call;
@@ -139,6 +140,11 @@ export class Attempt {
     if (outcome === 'outcome-unknown') return { state: 'unknown', cause: this.#finding.error, seen: this.#seen };
     if (outcome === 'key-reused') return { state: 'conflict' };
     return kind === 'lapsed' ? { state: 'running', isLapsed: true } : { state: 'running' };
+  }
+
+  /** Raises the result's retention, but not above that of an unknown outcome. Call this before `complete`. */
+  keepFor(timeMs: number): void {
+    this.#keepForMs = Math.max(this.#keepForMs, timeMs);
   }
 
   /** Stores the result, with `keepsLonger` for as long as an unknown outcome. Throws NotRecordedError or OwnershipLostError. */
@@ -302,7 +308,8 @@ export class Attempt {
   }
 
   #finalOptions(keepsLonger = false): OperationOptions {
-    return keepsLonger ? { ...this.options, retentionMs: claimRetentionMs(this.options) } : this.options;
+    const retentionMs = Math.min(keepsLonger ? Infinity : this.#keepForMs, claimRetentionMs(this.options));
+    return retentionMs > this.options.retentionMs ? { ...this.options, retentionMs } : this.options;
   }
 
   /** Schedules the next renewal. The lease cannot lapse before that is due, so most operations need only one timer. */

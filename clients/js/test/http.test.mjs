@@ -473,6 +473,27 @@ describe('Express', { concurrency: true }, () => {
     );
   });
 
+  test('the middleware twice keeps a response for the longer retention', async (t) => {
+    for (const method of ['POST', 'PUT'])
+      for (const hours of [168, 1]) {
+        const prefix = `${newKey()}:`;
+        const inner = shared(t, { prefix, methods: [method], retentionMs: hours * 3_600_000 });
+        const port = await serve(t, shared(t, { prefix }), inner, fresh);
+        assert.equal((await send(port, newKey(), { method })).status, 200);
+        const [key] = await server.db.keys(`${prefix}*}`);
+        assert.equal(Math.round((await server.db.ttl(key)) / 3600), Math.max(hours, 24));
+      }
+  });
+
+  test('lease mode does not take a PUT from a safer mode', async (t) => {
+    const errors = [];
+    const inner = shared(t, { methods: ['POST', 'PUT'], onError: (error) => errors.push(error) });
+    const port = await serve(t, shared(t, { mode: 'lease' }), inner, fresh);
+    assert.equal((await send(port, newKey(), { method: 'PUT' })).status, 503);
+    assert.match(errors[0].message, /lease mode/);
+    assert.equal((await send(port, newKey())).status, 200);
+  });
+
   test('the first of two answers counts', async (t) => {
     const twice = (req, res) => (
       res.writeHead(201, ['Location', '/1']).end('first'),

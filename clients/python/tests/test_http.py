@@ -392,6 +392,28 @@ def test_twice_around_one_handler(site):
     assert (s.post().body, s.post(method="post").replayed, s.runs) == (b"a", True, 1)
 
 
+def around(s, **settings):
+    """Add the middleware of a whole application."""
+    s.app = type(s.app)(s.app, s.client, caller=hapax.SHARED, prefix=s.app.prefix, lease=HOUR, **settings)
+
+
+@pytest.mark.parametrize("method", ["POST", "PUT"])
+@pytest.mark.parametrize(("hours", "kept_hours"), [(168, 168), (1, 24)])
+def test_twice_with_the_longer_retention(site, db, method, hours, kept_hours):
+    s = site(methods=[method], retention=hours * HOUR)
+    around(s)
+    assert s.post(method=method).status == 201
+    assert round(db.ttl(record_key(s, db)) / HOUR) == kept_hours
+
+
+def test_lease_mode_does_not_take_a_put_from_a_safer_mode(site, caplog):
+    s = site(methods=["POST", "PUT"])
+    around(s, mode="lease")
+    assert (s.post(method="PUT").problem, s.runs) == ("store-unavailable", 0)
+    assert "lease mode" in caplog.text
+    assert s.post("other").status == 201
+
+
 def test_the_handler_outlives_a_cancelled_request(server, loop, key):
     client, sent = hapax.AsyncClient(redis.asyncio.Redis.from_url(server.url), timeout=TIMEOUT), []
 

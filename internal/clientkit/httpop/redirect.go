@@ -66,7 +66,7 @@ func leadsTo(location string, target *url.URL, path string) bool {
 // must stay for as long as the outcome of that operation can be unknown.
 func NoteStatus(op *operation.Operation, status int) {
 	if isRedirect(status) {
-		op.KeepLonger()
+		op.KeepFor(operation.MaxRetention)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/hang"
@@ -38,7 +39,7 @@ type Operation struct {
 	verdict     Verdict
 	failure     *Failure
 	result      []byte
-	keepsLonger bool
+	keepForNano atomic.Int64
 	forgets     bool
 	lastErr     error
 	lost        func(error) // nil unless the work runs
@@ -75,9 +76,9 @@ func (o *Operation) begin(ctx context.Context) (next *Operation) {
 	return next
 }
 
-// KeepLonger gives the result the retention of an unknown outcome. Call it before End.
-func (o *Operation) KeepLonger() {
-	o.keepsLonger = true
+// KeepFor raises the result's retention to d, but not above that of an unknown outcome. After End it has no effect.
+func (o *Operation) KeepFor(d time.Duration) {
+	o.keepForNano.Store(max(o.keepForNano.Load(), int64(d)))
 }
 
 // End settles the operation. The error is nil only with the outcome Recorded. Strict mode stores the result
@@ -228,9 +229,9 @@ func (o *Operation) do(ctx context.Context, c Call) (Reply, error) {
 	case Renew:
 		return ok, q.Store.Renew(ctx, q, o.record, q.Lease)
 	case Complete:
-		if o.keepsLonger {
+		if d := time.Duration(o.keepForNano.Load()); d > q.Retention {
 			longer := *q
-			longer.Retention, q = q.ClaimRetention(), &longer
+			longer.Retention, q = min(d, q.ClaimRetention()), &longer
 		}
 		return ok, o.record.Complete(ctx, q, o.result)
 	case Release:

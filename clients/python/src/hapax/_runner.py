@@ -226,10 +226,11 @@ class Attempt:
             error._lapsed = record.reply.kind is Kind.LAPSED
         raise error
 
-    def keep_longer(self) -> None:
-        """Give the result the retention of an unknown outcome. Call this before `store`."""
-        options = dataclasses.replace(self.spec.options, retention_ms=self.spec.options.claim_retention_ms)
-        self.spec = dataclasses.replace(self.spec, options=options)
+    def keep_for(self, time_ms: int) -> None:
+        """Raise the result's retention, but not above that of an unknown outcome. Call this before `store`."""
+        options = self.spec.options
+        retention_ms = min(max(options.retention_ms, time_ms), options.claim_retention_ms)
+        self.spec = dataclasses.replace(self.spec, options=dataclasses.replace(options, retention_ms=retention_ms))
 
     async def store(self, result: bytes) -> None:
         """End the operation for good. Raise NotRecorded, OwnershipLost or KeyReused if retries do not get `result`."""
