@@ -95,7 +95,7 @@ test-programs: ## our own programs as real processes, also beside the last relea
 
 test-tagged: ## the files with //go:build integration, without the comparisons with Redis
 	$(HAS_DEPS)
-	$(FEWER_GCS) tools/test-tagged.sh -count=1 -timeout 60m $(AT_ONCE)
+	$(FEWER_GCS) tools/test-tagged.sh -count=1 $(AT_ONCE)
 
 # The tag leaves out Gin's MessagePack, which is half of Gin's code.
 test-modules: ## the other Go modules; of the benchmark, only that the pages show its results
