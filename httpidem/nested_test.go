@@ -46,14 +46,15 @@ func TestTwiceWithOtherSettings(t *testing.T) {
 		"a shorter retention": {Hold(c), Hold(c), time.Hour, day, 201},
 		"a weaker mode":       {Hold(c), Lease(c), 7 * day, 7 * day, 201},
 		"a safer mode":        {Lease(c), Hold(c), day, 0, 503},
+		"strict outside":      {Strict(c), Hold(c), day, 0, 503},
+		"strict inside":       {Hold(c), Strict(c), day, 0, 503},
+		"too long for leases": {Lease(c), Lease(c), 7 * day, 0, 503},
 	} {
 		t.Run(name, func(t *testing.T) {
 			prefix := t.Name() + ":"
 			inner, _ := wrapIn(t, x.inner, Config{KeyPrefix: prefix, Methods: []string{"PUT"}, Retention: x.retention}, says(201, "done"))
 			h, _ := wrapIn(t, x.outer, Config{KeyPrefix: prefix}, inner.ServeHTTP)
-			r := post("k", "a")
-			r.Method = http.MethodPut
-			require.Equal(t, x.status, send(h, r).StatusCode)
+			require.Equal(t, x.status, send(h, putWithKey()).StatusCode)
 			if x.kept > 0 {
 				keys := c.Redis().Keys(t.Context(), prefix+"*}").Val()
 				require.Len(t, keys, 1)
@@ -61,6 +62,23 @@ func TestTwiceWithOtherSettings(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestARefusalOfOuterMiddlewareIsNotStored(t *testing.T) {
+	t.Parallel()
+	c, config := connect(t, testserver.Start(t).Addr), Config{Profile: Stripe}
+	inner, events := wrapIn(t, Hold(c), config, says(201, "never"))
+	refusing, _ := wrapIn(t, Lease(c), config, inner.ServeHTTP)
+	cured, _ := wrapIn(t, Lease(c), config, says(201, "done"))
+	assert.Equal(t, 503, send(refusing, putWithKey()).StatusCode)
+	assert.ErrorIs(t, events.first().Err, errWeakerOuter)
+	assert.Equal(t, 201, send(cured, putWithKey()).StatusCode)
+}
+
+func putWithKey() *http.Request {
+	r := post("k", "a")
+	r.Method = http.MethodPut
+	return r
 }
 
 func TestSameRecords(t *testing.T) {

@@ -485,13 +485,29 @@ describe('Express', { concurrency: true }, () => {
       }
   });
 
-  test('lease mode does not take a PUT from a safer mode', async (t) => {
-    const errors = [];
-    const inner = shared(t, { methods: ['POST', 'PUT'], onError: (error) => errors.push(error) });
-    const port = await serve(t, shared(t, { mode: 'lease' }), inner, fresh);
-    assert.equal((await send(port, newKey(), { method: 'PUT' })).status, 503);
-    assert.match(errors[0].message, /lease mode/);
-    assert.equal((await send(port, newKey())).status, 200);
+  test('outer middleware does not weaken a PUT', async (t) => {
+    for (const [outer, inner, status] of [
+      [{ mode: 'lease' }, {}, 503],
+      [{ mode: 'strict' }, {}, 503],
+      [{}, { mode: 'strict' }, 503],
+      [{ mode: 'lease' }, { mode: 'lease', retentionMs: 7 * 86_400_000 }, 503],
+      [{ unknownRetentionMs: 2 * 86_400_000 }, {}, 503],
+      [{}, { mode: 'lease' }, 200],
+    ]) {
+      const errors = [];
+      const route = shared(t, { ...inner, methods: ['POST', 'PUT'], onError: (error) => errors.push(error) });
+      const port = await serve(t, shared(t, outer), route, fresh);
+      assert.equal((await send(port, newKey(), { method: 'PUT' })).status, status);
+      assert.equal(/outer middleware/.test(errors.join()), status === 503);
+      assert.equal((await send(port, newKey())).status, 200);
+    }
+  });
+
+  test('a refusal of outer middleware is not stored', async (t) => {
+    const [route, key] = [shared(t, { profile: 'stripe' }), newKey()];
+    const refusing = await serve(t, shared(t, { profile: 'stripe', mode: 'lease' }), route, fresh);
+    assert.equal((await send(refusing, key, { method: 'PUT' })).status, 503);
+    assert.equal((await send(await serve(t, route, fresh), key, { method: 'PUT' })).status, 200);
   });
 
   test('the first of two answers counts', async (t) => {

@@ -215,6 +215,15 @@ def test_the_middleware_and_the_decorator_together(runs):
     assert [alice.post(), alice.post()] == [(201, False), (201, True)]
 
 
+def test_a_decorator_in_lease_mode_around_a_put_in_hold_mode(shop, runs):
+    from django.http import HttpResponse
+    from django.test import RequestFactory
+
+    inner = shop.idempotent(caller=hapax.SHARED)(lambda request: HttpResponse(status=201))
+    outer = shop.idempotent(caller=hapax.SHARED, mode="lease")(inner)
+    assert outer(RequestFactory().put("/set", headers={"Idempotency-Key": "k"})).status_code == 201
+
+
 def test_wsgi_and_asgi_share_a_record(runs):
     replies = [Browser(name, "/hook", name).post("id=%C3%A9", None) for name in ("wsgi", "asgi")]
     assert replies == [(201, False), (201, True)]

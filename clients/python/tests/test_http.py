@@ -406,12 +406,32 @@ def test_twice_with_the_longer_retention(site, db, method, hours, kept_hours):
     assert round(db.ttl(record_key(s, db)) / HOUR) == kept_hours
 
 
-def test_lease_mode_does_not_take_a_put_from_a_safer_mode(site, caplog):
-    s = site(methods=["POST", "PUT"])
-    around(s, mode="lease")
-    assert (s.post(method="PUT").problem, s.runs) == ("store-unavailable", 0)
-    assert "lease mode" in caplog.text
+@pytest.mark.parametrize(
+    ("outer", "inner", "status"),
+    [
+        ({"mode": "lease"}, {}, 503),
+        ({"mode": "strict"}, {}, 503),
+        ({}, {"mode": "strict"}, 503),
+        ({"mode": "lease"}, {"mode": "lease", "retention": 168 * HOUR}, 503),
+        ({"unknown_retention": 48 * HOUR}, {}, 503),
+        ({}, {"mode": "lease"}, 201),
+    ],
+)
+def test_outer_middleware_does_not_weaken_a_put(site, caplog, outer, inner, status):
+    s = site(methods=["POST", "PUT"], **inner)
+    around(s, **outer)
+    assert (s.post(method="PUT").status, s.runs) == (status, int(status == 201))
+    assert ("outer middleware" in caplog.text) == (status == 503)
     assert s.post("other").status == 201
+
+
+def test_a_refusal_of_outer_middleware_is_not_stored(site):
+    s = site(profile="stripe")
+    route = s.app
+    around(s, mode="lease", profile="stripe")
+    assert s.post(method="PUT").status == 503
+    s.app = route
+    assert s.post(method="PUT").status == 201
 
 
 def test_the_handler_outlives_a_cancelled_request(server, loop, key):
