@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -184,12 +185,24 @@ func TestRandomMembers(t *testing.T) {
 				c.until("a write succeeds, or none is due", func() bool { return c.rnd.IntN(400) == 0 || c.dueSinceNano == c.realNano })
 			}
 			c.repairAll()
+			c.awaitRetryOfSnapshot()
 			c.until("three nodes vote, and all have caught up", func() bool {
 				return !slices.ContainsFunc(c.nodes, func(n *node) bool { return !c.isCurrent(n) }) && c.leader().allVote()
 			})
 			c.work(timeoutNano)
 			total.seeds.Add(1)
 		})
+	}
+}
+
+// awaitRetryOfSnapshot works until a new node no longer waits for a snapshot that has failed. The leader pauses for up to
+// five minutes before a retry. Free space would end that pause, but a simulated disk does not report that it is full.
+func (c *busyCluster) awaitRetryOfSnapshot() {
+	isPausing := func(n *node) bool {
+		return n.eng != nil && n.eng.Group().NeedsSnapshot() && n.eng.Snapshots.Status().LastErr != nil
+	}
+	for endNano := c.realNano + int64(5*time.Minute); c.realNano < endNano && slices.ContainsFunc(c.nodes, isPausing); {
+		c.step()
 	}
 }
 
