@@ -152,6 +152,9 @@ func modelAppend(c *call) {
 	v := e.value + c.args[2]
 	if !had || c.args[2] != "" {
 		c.put(c.args[1], entry{value: v, deadline: e.deadline, edited: had})
+	} else { // the value stays, but the string becomes raw, as in Redis
+		e.edited = true
+		c.st.set(place{c.db, c.args[1]}, e)
 	}
 	c.int(int64(len(v)))
 }
