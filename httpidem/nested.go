@@ -16,17 +16,17 @@ var (
 	errNested = errors.New("httpidem: the middleware is around this handler twice, with different backends: " +
 		"give both the same backend, or each its own Config.KeyPrefix")
 	errWeakerOuter = errors.New("httpidem: outer middleware has taken this request, and its mode or retention allows a " +
-		"second run that the route forbids: set Config.Methods in the outer one, and leave this method out")
+		"second run that the route forbids: set the outer Config.Methods without this method, and the route's with it")
 )
 
-// shares reports whether o has the record that inner middleware with this backend would claim. For an implied
-// request the modes may differ, because the user has not asked for both.
+// shares reports whether inner middleware with this backend would claim o's record. If o has taken the request only by
+// default, the backends may have different modes. Then join decides whether o's mode is safe enough.
 func (o *owned) shares(inner Backend) bool {
 	return sameRecords(o.m.backend, inner) || o.need == implied && o.m.backend.parts().records == inner.parts().records
 }
 
-// join runs the handler as a part of the operation of outer middleware. If that has taken the request only by default,
-// it must not weaken the route's own protection.
+// join runs the handler under the claim of the outer middleware. It answers 503 instead if the outer one has taken the
+// request only by default, and would allow a second run that the route forbids.
 func (q *request) join(outer *owned) {
 	has, asks := outer.m.service.Terms, q.m.service.Terms
 	fitsMode := has.Mode == asks.Mode || has.Mode == operation.Hold && asks.Mode == operation.Lease

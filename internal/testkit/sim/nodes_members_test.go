@@ -195,8 +195,8 @@ func TestRandomMembers(t *testing.T) {
 	}
 }
 
-// awaitRetryOfSnapshot works until a new node no longer waits for a snapshot that has failed. The leader pauses for up to
-// five minutes before a retry. Free space would end that pause, but a simulated disk does not report that it is full.
+// awaitRetryOfSnapshot runs the cluster until the leader has repeated a failed snapshot that a new node needs. The leader
+// first pauses for up to five minutes. On a real disk, free space ends that pause. A simulated disk always reports some.
 func (c *busyCluster) awaitRetryOfSnapshot() {
 	isPausing := func(n *node) bool {
 		return n.eng != nil && n.eng.Group().NeedsSnapshot() && n.eng.Snapshots.Status().LastErr != nil
