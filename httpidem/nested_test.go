@@ -3,6 +3,7 @@ package httpidem
 import (
 	"database/sql"
 	"net/http"
+	"strconv"
 	"testing"
 	"time"
 
@@ -33,34 +34,36 @@ func TestTwiceAroundAHandler(t *testing.T) {
 }
 
 // The middleware around the router takes a PUT by default, although the route has its own.
-func TestTwiceWithOtherSettings(t *testing.T) {
+func TestVectorsOfPutsInTwoLayers(t *testing.T) {
 	t.Parallel()
-	const day = 24 * time.Hour
+	type layer struct {
+		Mode                                  string
+		RetentionHours, UnknownRetentionHours int
+	}
+	hours := func(n int) time.Duration { return time.Duration(n) * time.Hour }
 	c := connect(t, testserver.Start(t).Addr)
-	for name, x := range map[string]struct {
-		outer, inner    Backend
-		retention, kept time.Duration
-		status          int
-	}{
-		"a longer retention":  {Hold(c), Hold(c), 7 * day, 7 * day, 201},
-		"a shorter retention": {Hold(c), Hold(c), time.Hour, day, 201},
-		"a weaker mode":       {Hold(c), Lease(c), 7 * day, 7 * day, 201},
-		"a safer mode":        {Lease(c), Hold(c), day, 0, 503},
-		"strict outside":      {Strict(c), Hold(c), day, 0, 503},
-		"strict inside":       {Hold(c), Strict(c), day, 0, 503},
-		"too long for leases": {Lease(c), Lease(c), 7 * day, 0, 503},
-	} {
-		t.Run(name, func(t *testing.T) {
-			prefix := t.Name() + ":"
-			inner, _ := wrapIn(t, x.inner, Config{KeyPrefix: prefix, Methods: []string{"PUT"}, Retention: x.retention}, says(201, "done"))
-			h, _ := wrapIn(t, x.outer, Config{KeyPrefix: prefix}, inner.ServeHTTP)
-			require.Equal(t, x.status, send(h, putWithKey()).StatusCode)
-			if x.kept > 0 {
-				keys := c.Redis().Keys(t.Context(), prefix+"*}").Val()
-				require.Len(t, keys, 1)
-				assert.Equal(t, x.kept, c.Redis().PTTL(t.Context(), keys[0]).Val().Round(time.Hour))
-			}
-		})
+	backends := map[string]Backend{"hold": Hold(c), "lease": Lease(c), "strict": Strict(c)}
+	for i, v := range vectors[struct {
+		Outer, Route layer
+		KeptHours    int
+		Refused      bool
+	}](t, "putsInTwoLayers") {
+		prefix := strconv.Itoa(i) + ":"
+		wrap := func(l layer, methods []string, next http.HandlerFunc) http.Handler {
+			h, _ := wrapIn(t, backends[l.Mode], Config{
+				KeyPrefix: prefix, Methods: methods, Retention: hours(l.RetentionHours), UnknownRetention: hours(l.UnknownRetentionHours),
+			}, next)
+			return h
+		}
+		status := send(wrap(v.Outer, nil, wrap(v.Route, []string{"PUT"}, says(201, "done")).ServeHTTP), putWithKey()).StatusCode
+		if v.Refused {
+			assert.Equal(t, 503, status, "%+v", v)
+			continue
+		}
+		assert.Equal(t, 201, status, "%+v", v)
+		keys := c.Redis().Keys(t.Context(), prefix+"*}").Val()
+		require.Len(t, keys, 1)
+		assert.Equal(t, hours(v.KeptHours), c.Redis().PTTL(t.Context(), keys[0]).Val().Round(time.Hour), "%+v", v)
 	}
 }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import net from 'node:net';
 import { after, describe, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
@@ -25,6 +26,7 @@ import {
   libraries,
   newKey,
   patient,
+  root,
   send,
   settled,
   startProxy,
@@ -486,19 +488,22 @@ describe('Express', { concurrency: true }, () => {
   });
 
   test('outer middleware does not weaken a PUT', async (t) => {
-    for (const [outer, inner, status] of [
-      [{ mode: 'lease' }, {}, 503],
-      [{ mode: 'strict' }, {}, 503],
-      [{}, { mode: 'strict' }, 503],
-      [{ mode: 'lease' }, { mode: 'lease', retentionMs: 7 * 86_400_000 }, 503],
-      [{ unknownRetentionMs: 2 * 86_400_000 }, {}, 503],
-      [{}, { mode: 'lease' }, 200],
-    ]) {
-      const errors = [];
-      const route = shared(t, { ...inner, methods: ['POST', 'PUT'], onError: (error) => errors.push(error) });
-      const port = await serve(t, shared(t, outer), route, fresh);
-      assert.equal((await send(port, newKey(), { method: 'PUT' })).status, status);
-      assert.equal(/outer middleware/.test(errors.join()), status === 503);
+    const vectors = JSON.parse(readFileSync(`${root}conformance/testdata/vectors.json`, 'utf8'));
+    for (const v of vectors.putsInTwoLayers) {
+      const [prefix, errors] = [`${newKey()}:`, []];
+      const settings = (layer) => ({
+        prefix,
+        mode: layer.mode,
+        retentionMs: layer.retentionHours * 3_600_000,
+        unknownRetentionMs: layer.unknownRetentionHours * 3_600_000,
+        onError: (error) => errors.push(error),
+      });
+      const route = shared(t, { ...settings(v.route), methods: ['POST', 'PUT'] });
+      const port = await serve(t, shared(t, settings(v.outer)), route, fresh);
+      assert.equal((await send(port, newKey(), { method: 'PUT' })).status, v.refused ? 503 : 200, JSON.stringify(v));
+      assert.equal(/outer middleware/.test(errors.join()), Boolean(v.refused));
+      const [key] = await server.db.keys(`${prefix}*}`);
+      if (!v.refused) assert.equal(Math.round((await server.db.ttl(key)) / 3600), v.keptHours);
       assert.equal((await send(port, newKey())).status, 200);
     }
   });

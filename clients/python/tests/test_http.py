@@ -406,22 +406,17 @@ def test_twice_with_the_longer_retention(site, db, method, hours, kept_hours):
     assert round(db.ttl(record_key(s, db)) / HOUR) == kept_hours
 
 
-@pytest.mark.parametrize(
-    ("outer", "inner", "status"),
-    [
-        ({"mode": "lease"}, {}, 503),
-        ({"mode": "strict"}, {}, 503),
-        ({}, {"mode": "strict"}, 503),
-        ({"mode": "lease"}, {"mode": "lease", "retention": 168 * HOUR}, 503),
-        ({"unknown_retention": 48 * HOUR}, {}, 503),
-        ({}, {"mode": "lease"}, 201),
-    ],
-)
-def test_outer_middleware_does_not_weaken_a_put(site, caplog, outer, inner, status):
-    s = site(methods=["POST", "PUT"], **inner)
-    around(s, **outer)
-    assert (s.post(method="PUT").status, s.runs) == (status, int(status == 201))
-    assert ("outer middleware" in caplog.text) == (status == 503)
+@pytest.mark.parametrize("v", VECTORS["putsInTwoLayers"])
+def test_vectors_of_puts_in_two_layers(site, db, caplog, v):
+    def settings(layer):
+        times = {"retention": layer["retentionHours"], "unknown_retention": layer["unknownRetentionHours"]}
+        return {"mode": layer["mode"], **{name: hours * HOUR for name, hours in times.items()}}
+
+    s, refused = site(methods=["POST", "PUT"], **settings(v["route"])), "refused" in v
+    around(s, **settings(v["outer"]))
+    assert (s.post(method="PUT").status, s.runs) == ((503, 0) if refused else (201, 1))
+    assert ("outer middleware" in caplog.text) == refused
+    assert refused or round(db.ttl(record_key(s, db)) / HOUR) == v["keptHours"]
     assert s.post("other").status == 201
 
 
