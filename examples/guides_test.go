@@ -48,7 +48,6 @@ func TestGuides(t *testing.T) {
 	guides := guidePages(t)
 	require.NotEmpty(t, guides)
 	lookAtTheTree(t)
-	compileAll(t)
 	for _, guide := range guides {
 		t.Run(strings.TrimPrefix(guide, root+"/"), func(t *testing.T) {
 			t.Parallel()
@@ -76,16 +75,6 @@ func lookAtTheTree(t *testing.T) {
 		}
 		return err
 	}))
-}
-
-// compileAll compiles all programs in advance. On a new machine this takes minutes, and the
-// programs of the guides would seem to hang. Only "go run" keeps the linked program in the cache.
-func compileAll(t *testing.T) {
-	cmd := exec.Command("bash", "-c", "make build-server BIN="+t.TempDir()+"/hapax-server && go build -o "+os.DevNull+" ./examples/..."+
-		" && go run ./examples/httpapi -h && go run ./examples/queue -h")
-	cmd.Dir = root
-	output, err := cmd.CombinedOutput()
-	require.NoError(t, err, string(output))
 }
 
 func newReader(t *testing.T) *reader {

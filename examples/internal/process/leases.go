@@ -12,7 +12,7 @@ import (
 // EndLeases ends the leases of all claims on the server at addr, so that a test need not wait for them.
 func EndLeases(t testing.TB, addr string) {
 	t.Helper()
-	rdb := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: hangGuard})
+	rdb := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: time.Minute})
 	defer rdb.Close()
 	c := hapax.New(rdb)
 	for key, err := range c.DedupScan(t.Context(), hapax.Open, hapax.Search{}) {

@@ -15,18 +15,19 @@ import (
 
 // Process is a running program.
 type Process struct {
-	t     testing.TB
+	t     *testing.T
 	cmd   *exec.Cmd
 	lines chan string // closed at the end of the output
 	once  sync.Once
 	err   error // how the program ended
 }
 
-// hangGuard turns a hang into a clear message. Nothing else depends on it.
-const hangGuard = time.Minute
+// timeToCleanUp is how long before the time limit of go test a wait fails. At that limit no cleanup runs, and the
+// programs would stay.
+const timeToCleanUp = 10 * time.Second
 
 // Start starts cmd. Its output and its errors are read line by line.
-func Start(t testing.TB, cmd *exec.Cmd) *Process {
+func Start(t *testing.T, cmd *exec.Cmd) *Process {
 	t.Helper()
 	// With its own process group, children of a shell or of `go run` can be ended too.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -53,14 +54,19 @@ func Start(t testing.TB, cmd *exec.Cmd) *Process {
 	return p
 }
 
-// Line returns the next line of the output. ok is false at the end of the output.
+// Line returns the next line of the output. ok is false at the end of the output. It waits for as long as go test
+// allows, because a command that compiles first is silent for a time that only the machine decides.
 func (p *Process) Line() (line string, ok bool) {
 	p.t.Helper()
+	var tooLate <-chan time.Time
+	if deadline, limited := p.t.Deadline(); limited {
+		tooLate = time.After(time.Until(deadline) - timeToCleanUp)
+	}
 	select {
 	case line, ok = <-p.lines:
 		return line, ok
-	case <-time.After(hangGuard):
-		p.t.Fatalf("%v has printed nothing for %v", p.cmd.Args, hangGuard)
+	case <-tooLate:
+		p.t.Fatalf("%v has printed nothing more, and the time limit of go test is near", p.cmd.Args)
 		return "", false
 	}
 }
