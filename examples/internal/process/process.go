@@ -22,8 +22,7 @@ type Process struct {
 	err   error // how the program ended
 }
 
-// timeToCleanUp is how long before the time limit of go test a wait fails. At that limit no cleanup runs, and the
-// programs would stay.
+// When go test times out, it runs no cleanups, and the programs would keep running. So Line gives up this much earlier.
 const timeToCleanUp = 10 * time.Second
 
 // Start starts cmd. Its output and its errors are read line by line.
@@ -54,8 +53,8 @@ func Start(t *testing.T, cmd *exec.Cmd) *Process {
 	return p
 }
 
-// Line returns the next line of the output. ok is false at the end of the output. It waits for as long as go test
-// allows, because a command that compiles first is silent for a time that only the machine decides.
+// Line returns the next line of the output. ok is false at the end of the output. It waits until go test is about to
+// time out, because `make run` and `go run` compile first. On a busy machine they print nothing for minutes.
 func (p *Process) Line() (line string, ok bool) {
 	p.t.Helper()
 	var tooLate <-chan time.Time
