@@ -20,7 +20,7 @@ const breaksFile = "testdata/breaks.txt"
 // mutation is a deliberate break: it breaks one promise in one place. Then the named test must fail.
 type mutation struct {
 	place     string // where the break is written down
-	invariant string // such as I5, or ""
+	invariant string // such as I5
 	what      string
 	file      string
 	old, new  string
@@ -30,7 +30,7 @@ type mutation struct {
 
 const goString = "(\"(?:[^\"\\\\\n]|\\\\.)*\"|`[^`\n]*`)"
 
-var breakLines = regexp.MustCompile(`^(?:([IE][0-9]+): )?(\S.*)\n\t(\S+): ` + goString + ` -> ` + goString + `\n\t(\S+) (fails|hangs)(?:\n|$)`)
+var breakLines = regexp.MustCompile(`^([IE][0-9]+): (\S.*)\n\t(\S+): ` + goString + ` -> ` + goString + `\n\t(\S+) (fails|hangs)(?:\n|$)`)
 
 // collectBreaks returns the breaks of all packages, in the order of their paths.
 func collectBreaks(t *tree) (all []mutation, malformed []finding) {
@@ -68,7 +68,7 @@ func parseBreaks(dir, text string) (list []mutation, malformed []finding) {
 }
 
 // checkBreaks compares the breaks with the code and the documents. The text to replace must occur exactly once, and
-// each test must exist. For each invariant, a test from its row in invariants.md must find at least one break.
+// each test must exist and stand in its invariant's row of invariants.md. Each invariant must have a break.
 func checkBreaks(t *tree) []finding {
 	list, out := collectBreaks(t)
 	tests := testFunctions(t)
@@ -86,6 +86,8 @@ func checkBreaks(t *tree) []finding {
 		}
 		if strings.Contains(tableRow(t.docs[invariantTable], m.invariant), "`"+m.test+"`") {
 			proved[m.invariant] = true
+		} else {
+			out = append(out, find(m.place, "the row of %s does not name %s. Break the code once for such a test, and commit nothing", m.invariant, m.test))
 		}
 	}
 	for n := 1; n <= invariantCount; n++ {
@@ -117,8 +119,9 @@ func TestBreaksBroken(t *testing.T) {
 		{"moved code", with("c2 = 0", "c = 0"), []string{list + ":4: the code to break is 0 times"}},
 		{"code twice", with(`const c2 = 0\n`, "const"), []string{list + ":4: the code to break is 26 times"}},
 		{"no break", with("``", `"const c1 = 0\n"`), []string{list + ":1: nothing is broken"}},
-		{"no test", with("TestAll", "TestNone"), []string{list + ":1: there is no test wal.TestNone", invariantTable + ": I1: no break"}},
-		{"invariant without a break", with("I1: ", ""), []string{invariantTable + ": I1: no break shows"}},
+		{"no test", with("TestAll", "TestNone"), []string{list + ":1: there is no test wal.TestNone", list + ":1: the row of I1 does not name", invariantTable + ": I1: no break"}},
+		{"invariant without a break", with("I1: ", "I2: "), []string{invariantTable + ": I1: no break shows"}},
+		{"break without an invariant", with("E10: ", ""), []string{list + ":76: these three lines", invariantTable + ": E10: no break"}},
 		{"malformed", with("E10: broken\n\t", "E10: broken\n"), []string{list + ":76: these three lines", invariantTable + ": E10: no break"}},
 	})
 }

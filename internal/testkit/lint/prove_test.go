@@ -15,9 +15,8 @@ import (
 )
 
 var (
-	onlyFlag  = flag.String("only", "", "make only the breaks whose description or file contains this text")
-	sinceFlag = flag.String("since", "", "make only the breaks that have changed since this revision of git, or since "+lastRelease)
-	partFlag  = flag.String("part", "1/1", "make only this part of the breaks")
+	onlyFlag = flag.String("only", "", "make only the breaks whose description or file contains this text")
+	partFlag = flag.String("part", "1/1", "make only this part of the breaks")
 )
 
 // TestEveryBreakIsSeen makes each break in a copy of the tree and runs the test that must
@@ -38,23 +37,17 @@ func TestEveryBreakIsSeen(t *testing.T) {
 		return goIn(filepath.Join(dir, dirs[pkg]), append([]string{"test", ".", "-tags=integration,release", "-trimpath", "-vet=off", "-count=1", "-run", "^" + test + "$"}, flags...)...)
 	}
 	mutations, _ := collectBreaks(tree) // TestTree reports malformed ones
-	if *sinceFlag != "" {
-		if mutations, err = changedBreaks("../../..", tree, *sinceFlag); err != nil {
-			t.Fatal(err)
-		}
-		t.Logf("%d breaks have changed since %s", len(mutations), *sinceFlag)
-	}
 	mutations = slices.DeleteFunc(mutations, func(m mutation) bool { return !strings.Contains(m.what+" "+m.file, *onlyFlag) })
 	mutations, err = partOf(mutations, *partFlag)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(mutations) == 0 && (*sinceFlag == "" || *onlyFlag != "") { // just after a release, nothing has changed
+	if len(mutations) == 0 {
 		t.Fatalf("part %s has no break with %q", *partFlag, *onlyFlag)
 	}
 	intact := map[string]string{} // by test: what is wrong without a break, or ""
 	for _, m := range mutations {
-		t.Run(strings.TrimSpace(m.invariant+" "+m.what), func(t *testing.T) {
+		t.Run(m.invariant+" "+m.what, func(t *testing.T) {
 			if _, known := intact[m.test]; !known {
 				out, err := runTest(m.test, "-timeout=5m", "-v")
 				intact[m.test] = whyNotPassed(m.test, out, err)
