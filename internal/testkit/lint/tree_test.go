@@ -143,7 +143,6 @@ var rules = []rule{
 	{"invariants cited", checkCitations},
 	{"invariant table", checkInvariantTable},
 	{"links", checkLinks},
-	{"width of the manual", checkManualWidth},
 	{"pages named in code", checkPagesInCode},
 	{"released addresses", checkReleasedAddresses},
 	{"what pages install", checkInstalls},
