@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,6 +46,11 @@ func checkMeasuredCommits(root string, results []byte) (out []finding, err error
 		}
 	}
 	return out, nil
+}
+
+func git(root string, args ...string) (string, error) {
+	out, err := exec.Command("git", append([]string{"-C", root}, args...)...).CombinedOutput()
+	return strings.TrimSpace(string(out)), err
 }
 
 func TestTheHistoryHasEachMeasuredCommit(t *testing.T) {
