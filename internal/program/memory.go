@@ -82,6 +82,14 @@ func sizeWithin(cfg *config.Config, name string, limit memlimit.Limit, divisor i
 	return limit.Share(divisor, cfg.Int(name))
 }
 
+// outsideHeap returns a function that says how much memory the process has beside Go's heap and the server's code.
+func (s *configStore) outsideHeap(arenaBytes func() int64) func() int64 {
+	if !s.embedded {
+		return arenaBytes
+	}
+	return func() int64 { return arenaBytes() + memlimit.GatewayCodeBytes }
+}
+
 // announceMemory logs the limit of the process, and what follows from it.
 func (s *configStore) announceMemory() {
 	if s.memoryLimit == memlimit.None {

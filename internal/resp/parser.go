@@ -95,13 +95,14 @@ func (p *Parser) Want() int {
 	return p.at + int(p.bulk) + 2
 }
 
-// BytesBeforeMore returns the bytes of the present request before its incomplete bulk string, if
-// further arguments follow that string. Otherwise it returns 0.
-func (p *Parser) BytesBeforeMore() int {
-	if !p.inBulk || p.left == 1 {
+// BytesBehind estimates how much of the present request follows its incomplete bulk string, if the remaining arguments
+// are as long as that string. The estimate is at most what has arrived before the string.
+func (p *Parser) BytesBehind() int {
+	if !p.inBulk {
 		return 0
 	}
-	return p.at
+	const framingBytes = 16
+	return int(min(float64(p.left-1)*(float64(p.bulk)+framingBytes), float64(p.at))) // an integer could overflow
 }
 
 // InBulk returns true while a bulk string of the present request is incomplete.

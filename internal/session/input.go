@@ -67,10 +67,10 @@ func (s *Session) roomFor(pending, want int) []byte {
 		return b
 	}
 	size := max(2*pending, ReadBytes)
-	if want > pending {
-		// Grow for the whole request, and not only for the present argument. A request with 47 long arguments is
-		// then copied 1.4 times in place of 2.4 times.
-		size = min(size, max(want, 2*s.parser.BytesBeforeMore()))
+	if pending < want && want < size {
+		// Grow for the whole request, and not only for the present argument, or a request with many long arguments
+		// would be copied for each of them.
+		size = min(size, want+s.parser.BytesBehind())
 	}
 	if b := s.instance.requests.Take(size); b != nil {
 		return b
@@ -146,9 +146,12 @@ func (ex *Executor) dropInput(s *Session) {
 }
 
 // giveInput makes the buffer of s.in available to other sessions. Nobody may read it
-// any more.
+// any more, unless it is lent. Then the garbage collector frees it after the script.
 func (s *Session) giveInput(small *buffers.Pool) {
 	switch {
+	case s.inLent:
+		s.inLent = false
+		s.instance.trim.Dropped(int64(cap(s.in)))
 	case cap(s.in) <= buffers.SmallBytes:
 		if small != nil {
 			small.Give(s.in)

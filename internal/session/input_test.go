@@ -33,6 +33,7 @@ func TestManyLongArgumentsAreCopiedOnlyAFewTimes(t *testing.T) {
 		s.in = s.in[:len(s.in)+copy(space, request[len(s.in):])]
 	}
 	require.Less(t, copiedBytes, 2*len(request))
+	require.Less(t, cap(s.in), len(request)+len(request)/20, "the buffer is much larger than the request")
 }
 
 // The turn of a connection can end anywhere in a long pipeline, again and again.

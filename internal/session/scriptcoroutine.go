@@ -17,8 +17,9 @@ type coroutine struct {
 	goOn      func() (bool, bool) // runs request, or the next slice of it. It returns true at the end
 	stop      func()
 	s         *Session // whose request it is
-	request   request  // with its own memory
-	bytes     []byte   // of the arguments
+	request   request  // see take
+	bytes     []byte   // the copy of its arguments
+	borrows   bool     // the arguments have no copy
 	result    outcome
 	suspended bool
 }
@@ -96,6 +97,7 @@ func (ex *Executor) transactInCoroutine(s *Session, r *request) outcome {
 	ex.tally.NowNano = in.tally.NowNano
 	switch {
 	case co.suspended:
+		s.inLent = s.inLent || co.borrows
 		s.blockForScript(0, nil) // until finishSuspended
 	case co.result != ran:
 		return co.result
@@ -141,21 +143,26 @@ func (ex *Executor) finishSuspended(co *coroutine) {
 	s.blockForScript(untilMilli, nil)
 }
 
-// take copies r, because the buffer that it was read into is used again before the script ends.
+// take copies r, because the buffer that it was read into is used again before the script ends. It only borrows the
+// arguments of a large request, which lie in the session's own buffer. That buffer does not change while the session
+// waits for the script.
 func (co *coroutine) take(r *request) {
-	co.bytes = co.bytes[:0]
-	co.request.cmd, co.request.args = r.cmd, co.request.args[:0]
 	size := 0
 	for _, arg := range r.args {
 		size += len(arg)
 	}
-	if cap(co.bytes) < size || cap(co.bytes) > keptScratchBytes {
-		co.bytes = make([]byte, 0, size)
-	}
-	for _, arg := range r.args {
-		from := len(co.bytes)
-		co.bytes = append(co.bytes, arg...)
-		co.request.args = append(co.request.args, co.bytes[from:len(co.bytes):len(co.bytes)])
+	co.ex.tx.Expect(size + size/16) // a script with large arguments usually stores them, with keys and framing
+	clear(co.request.args)
+	co.request.cmd, co.request.args = r.cmd, append(co.request.args[:0], r.args...)
+	if co.borrows = size > keptScratchBytes; !co.borrows {
+		if co.bytes = co.bytes[:0]; cap(co.bytes) < size {
+			co.bytes = make([]byte, 0, size)
+		}
+		for i, arg := range r.args {
+			from := len(co.bytes)
+			co.bytes = append(co.bytes, arg...)
+			co.request.args[i] = co.bytes[from:len(co.bytes):len(co.bytes)]
+		}
 	}
 	co.request.keys = command.AppendKeys(co.request.keys[:0], r.cmd, co.request.args)
 }
@@ -196,9 +203,10 @@ func (co *coroutine) dropLarge() {
 		co.stop()
 		co.start()
 	}
-	if bytes := cap(co.bytes) + cap(co.ex.out.Buf); bytes > keptScratchBytes || cap(co.request.args) > keptKeys {
+	if bytes := cap(co.bytes) + cap(co.ex.out.Buf); co.borrows || bytes > keptScratchBytes || cap(co.request.args) > keptKeys {
 		co.ex.Buffers.Dropped(bytes)
 		co.bytes, co.request, co.ex.out.Buf, co.ex.ctx.Args = nil, request{}, nil, nil
+		co.borrows = false
 	}
 }
 

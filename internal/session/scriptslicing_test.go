@@ -83,3 +83,37 @@ func TestLoopRunsOnlyBriefScriptsItself(t *testing.T) {
 	for !l.ex.ResumeScript() {
 	}
 }
+
+// receive passes text to a session in reads, as a loop does.
+func (l *loopLab) receive(s *Session, text string) {
+	shared := make([]byte, ReadBytes)
+	for text != "" {
+		n := copy(s.Space(shared), text)
+		l.ex.Receive(s, shared, n)
+		text = text[n:]
+	}
+}
+
+// A suspended script reads a large argument where it has arrived. No other request may be read into that buffer meanwhile.
+func TestSuspendedScriptKeepsItsLargeArgument(t *testing.T) {
+	const sizeBytes = 2 * keptScratchBytes
+	for name, meanwhile := range map[string]func(*loopLab){
+		"its client waits":      func(*loopLab) {},
+		"its client sends more": func(l *loopLab) { l.receive(l.s, wire("ECHO", strings.Repeat("c", sizeBytes))) },
+		"its client has gone":   func(l *loopLab) { l.s.Release(&l.ex.Buffers) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, argument := newLoopLab(t), strings.Repeat("a", sizeBytes)
+			script := strings.Repeat("redis.log(0, '') ", 10) + "redis.call('SET', 'k', ARGV[1])"
+			l.receive(l.s, wire("EVAL", script, "0", argument))
+			require.True(t, l.ex.HasScript())
+			require.Less(t, cap(l.ex.coroutine.bytes), sizeBytes, "the argument was copied")
+			meanwhile(l)
+			l.receive(&l.session().s, wire("ECHO", strings.Repeat("b", sizeBytes)))
+			require.True(t, string(l.ex.coroutine.request.args[3]) == argument, "another request has overwritten the argument")
+			for !l.ex.ResumeScript() {
+			}
+			require.True(t, strings.Contains(l.session().ask(wire("GET", "k")), argument))
+		})
+	}
+}

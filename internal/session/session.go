@@ -53,6 +53,7 @@ type Session struct {
 
 	in     []byte // in[inAt:] has not run yet. It starts at a request's first byte
 	inAt   int
+	inLent bool          // a suspended script may read in, so no other session may get it
 	behind buffers.Queue // what follows in
 	held   [][]byte      // a waiting inline request. Parsing it again would unquote it twice
 	stop   stopReason

@@ -19,6 +19,8 @@ type records struct {
 	note    op.Op          // written before op, if its code is set
 	earlier []byte         // earlier records, encoded. Each follows its length in 4 bytes
 	depend  []*journal.LSN // set to the LSN of the last record when that is appended
+
+	expectedBytes int // see Expect
 }
 
 // keptEarlierBytes and keptDepend limit the memory that a Tx keeps after a large
@@ -44,6 +46,9 @@ func (tx *Tx) record(code op.Code) *op.Op {
 
 // encode encodes the newest record and its note, and adds them to the earlier ones.
 func (tx *Tx) encode() {
+	if len(tx.earlier) > keptEarlierBytes && cap(tx.earlier) < tx.expectedBytes {
+		tx.earlier = slices.Grow(tx.earlier, tx.expectedBytes-len(tx.earlier))
+	}
 	if tx.note.Code != 0 {
 		tx.earlier = appendRecord(tx.earlier, &tx.note)
 		tx.note.Code = 0
@@ -51,6 +56,10 @@ func (tx *Tx) encode() {
 	tx.earlier = appendRecord(tx.earlier, &tx.op)
 	tx.op = op.Op{}
 }
+
+// Expect says how many bytes the next transactions are likely to write, if they write much. Their records then get one
+// buffer of that size. While a buffer doubles, a script that writes 25 MB holds 44 MB.
+func (tx *Tx) Expect(sizeBytes int) { tx.expectedBytes = sizeBytes }
 
 // GatheredBytes returns how many bytes the earlier commands of this Tx will append.
 func (tx *Tx) GatheredBytes() int64 { return int64(len(tx.earlier)) }

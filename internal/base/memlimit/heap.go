@@ -10,8 +10,10 @@ import (
 )
 
 const (
-	// codeBytes is about what the program's code and the kernel's structures take. Go's limit counts neither.
+	// codeBytes is about what the server's code and the kernel's structures take. Go's limit counts neither.
 	codeBytes = 24 * MB
+	// GatewayCodeBytes is how much more code a gateway has. It belongs to the gateway's memory outside the heap.
+	GatewayCodeBytes = 16 * MB
 	// leastHeapBytes keeps the garbage collector from running all the time in a process that is too large anyway.
 	leastHeapBytes = 24 * MB
 
