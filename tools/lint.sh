@@ -3,8 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tool=(go tool "-modfile=$PWD/tools/go.mod")
-# nomsgpack halves the code of Gin. lint keeps the short size of tests, so that their compiled code is in Go's cache.
-tags=integration,release,rust,dotnet,llama,nuget,artefacts,nomsgpack,lint
+# nomsgpack halves the code of Gin.
+tags=integration,prove,rust,dotnet,llama,nuget,artefacts,nomsgpack
 
 unformatted=$(git ls-files --cached --others --exclude-standard '*.go' | xargs "${tool[@]}" goimports -local github.com/hapaxkv/hapax -l)
 if [ -n "$unformatted" ]; then
@@ -19,6 +19,10 @@ for module in $(git ls-files --cached --others --exclude-standard go.mod '*/go.m
 		cd "$module"
 		go mod tidy -diff
 		go vet -tags "$tags" ./...
+		if ! go fix -diff -tags "$tags" ./...; then
+			echo "Go has a simpler form for this code. In $module, run: go fix -tags $tags ./..." >&2
+			exit 1
+		fi
 		"${tool[@]}" staticcheck -tags "$tags" ./...
 	)
 done

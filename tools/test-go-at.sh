@@ -4,7 +4,7 @@
 #
 # Runs the tests of the Go libraries and of the PostgreSQL store with the Go, PostgreSQL, go-redis and frameworks of one
 # end of versions.txt. END is oldest, newest or latest. The parts are libraries, frameworks, sql, postgres and tier1,
-# which is make test. The default is all of them, but tier1 only at the end latest, because each commit has run it.
+# which is make test test-slow. The default is all of them, but tier1 only at the end latest, because each commit has run it.
 # With "across", the oldest end retries the calls that the newest has stored, and the reverse.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -59,7 +59,7 @@ run_part() {
 	case $2 in
 	libraries) go_test "$1" . "${flags[@]}" -tags integration . ./audit/... ./dedup/... ./hapaxtest/... ./httpidem/... ./internal/clientkit/... ;;
 	frameworks) go_test "$1" httpidem/frameworks "${flags[@]}" -tags nomsgpack ./... ;;
-	tier1) GOFLAGS="$(go env GOFLAGS) -count=1" make test ;;
+	tier1) GOFLAGS="$(go env GOFLAGS) -count=1" make test test-slow ;;
 	sql) go_test "$1" conformance "${flags[@]}" . ;;
 	postgres) go_test "$1" . "${flags[@]}" -tags integration ./internal/app/store/postgres/... ;;
 	*)

@@ -1,4 +1,4 @@
-# The fourth tier of docs/internals/testing.md, with one job for each part.
+# The searches with a new seed, and the gate of a release, with one job for each part. docs/internals/testing.md explains them.
 name: Nightly
 
 on:

@@ -29,11 +29,11 @@ jobs:
     needs: tag
     uses: ./.github/workflows/ci.yml
 
-  nightly:
+  gate:
     needs: tag
     uses: ./.github/workflows/nightly.yml
     with:
-      list: release-parts
+      list: gate-parts
 
   container:
     needs: tag
@@ -71,7 +71,7 @@ jobs:
   # A job of its own, so that no compiler or dependency runs with these permissions.
   publish:
     if: github.event_name == 'push' # a rehearsal can be started on a tag too
-    needs: [ci, nightly, container, build]
+    needs: [ci, gate, container, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

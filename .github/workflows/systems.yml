@@ -1,4 +1,4 @@
-# `make demo` and `make test` on the other systems that we ship for. They need only Go, and run as an ordinary user.
+# `make demo` and the tests that need only Go, on the other systems that we ship for. They run as an ordinary user.
 name: Systems
 
 on:
@@ -25,6 +25,7 @@ jobs:
       - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version: "1.27"
-          cache: false # it would hold the results of earlier tests
       - run: make demo
-      - run: make test
+      - run: make test test-slow
+        env:
+          GOFLAGS: -count=1 # Go's cache holds the results of earlier tests too

@@ -7,12 +7,15 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // PipInstallOf runs the `pip install` of a page in a new venv, and returns its Python. As for the page's reader, no
-// version is pinned, so only nightly tests may call this. The venv also gets our library.
+// version is pinned, so the test runs only at its full size, which blocks no release. The venv
+// also gets our library.
 func PipInstallOf(t *testing.T, page string) (python string) {
 	t.Helper()
+	testsize.OnlyLong(t)
 	venv, library := t.TempDir(), t.TempDir() // pip builds in the library's folder, so it gets a copy
 	WantEqual(t, nil, os.CopyFS(library+"/src", os.DirFS("../clients/python/src")))
 	for _, file := range []string{"/pyproject.toml", "/README.md"} {
@@ -26,6 +29,7 @@ func PipInstallOf(t *testing.T, page string) (python string) {
 // NpmInstallOf does the same for a page's `npm install`, without our library, and returns the new project's directory.
 func NpmInstallOf(t *testing.T, page string) (project string) {
 	t.Helper()
+	testsize.OnlyLong(t)
 	testserver.Need(t, "npm")
 	project = t.TempDir()
 	WriteText(t, project+"/package.json", "{}")

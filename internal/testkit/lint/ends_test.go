@@ -14,7 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "write the tables in docs/versions.md anew")
 
-// The page promises only versions that the nightly parts test, because both read one file.
+// The page promises only versions that the tests use, because both read one file.
 func TestTheVersionsPage(t *testing.T) {
 	const root, page = "../../..", "docs/versions.md"
 	const mark = "<!-- The rest is made from tools/versions.txt: go test ./internal/testkit/lint -run TestTheVersionsPage -update -->\n"

@@ -1,4 +1,4 @@
-//go:build release
+//go:build prove
 
 package lint
 
@@ -34,7 +34,7 @@ func TestEveryBreakIsSeen(t *testing.T) {
 	runTest := func(name string, flags ...string) (string, error) {
 		pkg, test, _ := strings.Cut(name, ".")
 		// In the package's own directory, because some are modules of their own.
-		return goIn(filepath.Join(dir, dirs[pkg]), append([]string{"test", ".", "-tags=integration,release", "-trimpath", "-vet=off", "-count=1", "-run", "^" + test + "$"}, flags...)...)
+		return goIn(filepath.Join(dir, dirs[pkg]), append([]string{"test", ".", "-tags=integration", "-trimpath", "-vet=off", "-count=1", "-run", "^" + test + "$"}, flags...)...)
 	}
 	mutations, _ := collectBreaks(tree) // TestTree reports malformed ones
 	mutations = slices.DeleteFunc(mutations, func(m mutation) bool { return !strings.Contains(m.what+" "+m.file, *onlyFlag) })

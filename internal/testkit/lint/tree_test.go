@@ -148,6 +148,7 @@ var rules = []rule{
 	{"what pages install", checkInstalls},
 	{"hashes", checkHashes},
 	{"first tier needs only Go", checkFirstTierNeeds},
+	{"slow tests are found", checkSlowTests},
 	{"first tier has each invariant", checkFirstTierInvariants},
 }
 

@@ -96,7 +96,7 @@ func skipUnfit(t *testing.T, s *Script, o *localOptions) {
 
 func skipUnsampled(t *testing.T) {
 	if !sampled(t, 4) {
-		t.Skip("only with the build tag release: snapshots and a start after each step take long")
+		t.Skip("only with HAPAX_SIZE=full: snapshots and a start after each step take long")
 	}
 }
 

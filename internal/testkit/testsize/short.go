@@ -1,5 +1,0 @@
-//go:build !release || lint
-
-package testsize
-
-const long = false
