@@ -56,6 +56,7 @@ func main() {
 	freeze("results", results)
 	freeze("cluster", cluster)
 	freeze("backups", backups)
+	freeze("quarantine", quarantines)
 	freeze("sqlite", sqlite)
 	freeze("postgres", postgres)
 	freeze("shop-server", shopOnServer)

@@ -152,6 +152,20 @@ func TestBackupDirectoryOfARelease(t *testing.T) {
 	}
 }
 
+// A store that a release has left in quarantine, or has meant to, lets no operation begin. One that was resumed does.
+func TestQuarantineOfARelease(t *testing.T) {
+	t.Parallel()
+	releases.Each(t, "quarantine", func(t *testing.T, f releases.Frozen) {
+		got := releases.Answers{}
+		for _, name := range releases.Quarantines {
+			r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", filepath.Join(f.Dir, name), "--dedup-grace-period", "0")
+			r.await("Ready to accept connections")
+			got.AskQuarantine(t.Context(), rdb, name)
+		}
+		f.Compare(t, got)
+	})
+}
+
 // Three nodes of a release were killed. Their directories make a cluster again. All releases, and all runs of this
 // test on a machine, take turns on the same ports, so each turn must be short.
 func TestClusterOfARelease(t *testing.T) {

@@ -30,6 +30,7 @@ routes:
   - {upstream: 'SERVICE', path: /reconciled, scope: 'header:Account', service: shop, reconcile: /reconcile, reconcile-after: 100ms}
   - {upstream: 'SERVICE', path: /stripe, scope: 'header:Account', profile: stripe}
   - {upstream: 'SERVICE', path: /quota, scope: 'header:Account', prefix: 'quota:', new-keys: 1/30d}
+  - {upstream: 'SERVICE', path: /token, scope: authorization}
   - {path: /hooks/ordered, order-by: 'body:customer', retry-delay: 1h, INBOX}
   - {path: /hooks/queue, order-by: 'body:customer', service: shop, INBOX}
   - {path: /hooks/queue, host: shop.example, prefix: 'site:', INBOX}
@@ -76,6 +77,21 @@ var shopPayments = []delivery{
 	payment("marked", "/stripe", ""), payment("quota", "/quota", ""),
 }
 
+// guardedPayments leave pointers and stamps, which refuse a retry with another token or for another account.
+func guardedPayments(token, account string) []delivery {
+	withToken := func(name, key, first string) delivery {
+		return delivery{name: name, target: "/token", body: "{}", header: header{"Idempotency-Key": key, "Authorization": "Bearer " + token, firstAnswer: first}}
+	}
+	stamped := payment("stamped", "/pay", "")
+	stamped.header["X-Account-Id"] = account
+	return []delivery{
+		withToken("paid with a token", "0b6f3c1e-52a7-4d98-b3e4-7c19a8f05d21", ""),
+		withToken("unknown with a token", "9d24e7a0-c6b1-4f35-8a7d-e05b3c91f648", "none"),
+		withToken("declined with a token", "5e81b9d3-07fc-42a6-91c8-d4a62f7e30b5", "402"),
+		stamped,
+	}
+}
+
 // Fill writes the configuration, and lets the gateway work until it is stopped.
 func (s Shop) Fill(ctx context.Context) error {
 	if err := os.WriteFile(filepath.Join(s.Dir, gatewayConfig), []byte(strings.ReplaceAll(shopConfig, "INBOX", inboxSettings)), 0o600); err != nil {
@@ -83,7 +99,7 @@ func (s Shop) Fill(ctx context.Context) error {
 	}
 	behind, o := &shopService{service: service{text: "stored"}}, &operator{ctx: ctx, Gateway: s.Gateway}
 	return s.serve(ctx, behind, func(*os.Process) error {
-		for _, d := range slices.Concat(shopPayments, triedEvents) {
+		for _, d := range slices.Concat(shopPayments, guardedPayments("first", "a"), triedEvents) {
 			s.send(ctx, d, &behind.service)
 		}
 		o.await("the reconciler", func() bool {
@@ -146,7 +162,10 @@ func (s Shop) Ask(ctx context.Context, a Answers) error {
 		o.noteInbox(a, "after the start")
 		o.await("the reconciler in the background", func() bool { return o.operation("unsure").State == "done" })
 
-		for _, d := range slices.Concat(shopPayments, []delivery{payment("beyond-quota", "/quota", "")}) {
+		for _, d := range guardedPayments("second", "b") { // first, because the retry may write a missing pointer
+			a.Note("other credentials for "+d.name, s.send(ctx, d, &behind.service))
+		}
+		for _, d := range slices.Concat(shopPayments, guardedPayments("first", "a"), []delivery{payment("beyond-quota", "/quota", "")}) {
 			a.Note("retry of "+d.name, s.send(ctx, d, &behind.service))
 		}
 		for _, d := range slices.Concat(triedEvents, queuedEvents(), []delivery{killedEvent, event("new", "ordered", "")}) {
