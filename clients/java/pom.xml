@@ -4,7 +4,7 @@
 
   <groupId>io.github.hapaxkv</groupId>
   <artifactId>hapax-client</artifactId>
-  <version>0.15.0</version>
+  <version>0.16.0</version>
 
   <name>Hapax for Java</name>
   <description>Makes payments and queue messages take effect once.</description>

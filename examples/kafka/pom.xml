@@ -15,7 +15,7 @@
 
   <properties>
     <java.version>25</java.version>
-    <hapax.version>0.15.0</hapax.version>
+    <hapax.version>0.16.0</hapax.version>
   </properties>
 
   <dependencies>

@@ -4,7 +4,7 @@
 
   <groupId>io.github.hapaxkv</groupId>
   <artifactId>hapax-spring-boot-starter</artifactId>
-  <version>0.15.0</version>
+  <version>0.16.0</version>
 
   <name>Hapax for Spring Boot</name>
   <description>Makes and closes the Hapax bean.</description>

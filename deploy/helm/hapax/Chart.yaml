@@ -4,5 +4,5 @@ description: Makes payments, webhooks and queue messages take effect once. The s
 home: https://github.com/hapaxkv/hapax
 type: application
 # tools/version.sh writes both.
-version: 0.15.0
-appVersion: 0.15.0
+version: 0.16.0
+appVersion: 0.16.0

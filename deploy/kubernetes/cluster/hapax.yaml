@@ -47,7 +47,7 @@ spec:
                 matchLabels: {app: hapax}
       containers:
         - name: hapax
-          image: hapax:0.15.0
+          image: hapax:0.16.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

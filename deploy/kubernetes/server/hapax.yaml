@@ -40,7 +40,7 @@ spec:
       enableServiceLinks: false # Kubernetes would set HAPAX_PORT
       containers:
         - name: hapax
-          image: hapax:0.15.0
+          image: hapax:0.16.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -5,4 +5,4 @@ package release
 
 // Version is that of the programs, the image, the Helm chart and all packages. To change it, run tools/version.sh
 // with the new one, which also writes the copies that other formats need.
-const Version = "0.15.0"
+const Version = "0.16.0"
