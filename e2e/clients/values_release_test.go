@@ -3,88 +3,25 @@
 package clients
 
 import (
-	"fmt"
-	"math/rand/v2"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
-	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
-// Go's Run sends the same fingerprints, labels and results as that of v0.7, and has the same errors and warnings (E7).
-// The types are generated as source code, because package reflect cannot make methods or unexported fields.
-func TestGoStoresValuesAsAReleaseDoes(t *testing.T) {
+// With any seed, Go's Run treats values as that of the last release does.
+func TestGoStoresValuesAsTheLastReleaseDoes(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("testdata/values")); err != nil {
-		t.Fatal(err)
-	}
-	files := []string{filepath.Join(dir, "main.go"), filepath.Join(dir, "types.go")}
-	if err := os.WriteFile(files[1], []byte(randomTypes(testsize.Seed(t), 300)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	current, err := harness.BuildProgram("values", files...)
+	files := valuesProgram(t, testsize.Seed(t))
+	current, err := harness.BuildProgram("values-of-any-seed", files...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := testserver.Start(t, "--appendfsync", "no")
-	output := func(program, prefix string) string {
-		out, err := exec.Command(program, server.Addr, prefix).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-		return string(out)
-	}
-	want, got := output(harness.ProgramOfRelease(t, "v0.7", files...), "older:"), output(current, "newer:")
-	for _, part := range []string{"\nfingerprint ", "\nresult ", " ~", "comes back without", "unexported field", "give that field a name", "json.Number", "int64"} {
-		if !strings.Contains(want, part) {
-			t.Errorf("no value has led to %q", part)
+	want, got := printedValues(t, harness.ProgramOfRelease(t, harness.LastRelease(t), files...)), printedValues(t, current)
+	harness.WantEqual(t, len(want), len(got))
+	for i := range want {
+		if got[i] != want[i] {
+			t.Fatalf("the release:\n%s\nthis tree:\n%s", want[i], got[i])
 		}
 	}
-	values := strings.Split(got, "\nvalue ")
-	for i, value := range strings.Split(want, "\nvalue ") {
-		if values[i] != value {
-			t.Fatalf("the release:\n%s\nthis tree:\n%s", value, values[i])
-		}
-	}
-}
-
-// randomTypes returns a Go file with n types. They embed each other, and their fields have few names, so that many collide.
-func randomTypes(seed uint64, n int) string {
-	r := rand.New(rand.NewPCG(seed, 2))
-	oneOf := func(all ...string) string { return all[r.IntN(len(all))] }
-	var source, list strings.Builder
-	names := []string{"time.Time"}
-	for i := range n {
-		name, fields := fmt.Sprint(oneOf("T", "T", "t"), i), ""
-		earlier := func() string { return oneOf(names[:1+r.IntN(len(names))]...) }
-		taken := map[string]bool{}
-		for range r.IntN(5) {
-			other := oneOf("int64", "float64", "string", "any", "[]byte", earlier(), earlier())
-			field := oneOf("A", "B", "C", "D", "E", "a", "_")
-			declaration := field + " " + oneOf("", "", "", "*", "[]", "[1]", "map[string]", "map[int64]") + other
-			if r.IntN(3) == 0 {
-				field = oneOf(earlier(), earlier(), earlier(), earlier(), name)
-				if declaration = oneOf("", "*") + field; field == name {
-					declaration = "*" + name
-				}
-			}
-			if !taken[field] {
-				taken[field] = true
-				fields += fmt.Sprintf("%s `json:%q`\n", declaration, oneOf("", "", "", "", "", "A", "b", "-", ",omitempty", ",omitzero"))
-			}
-		}
-		fmt.Fprintf(&source, "type %s %s\n", name, oneOf("struct {\n"+fields+"}", "struct {\n"+fields+"}", "struct {\n"+fields+"}", oneOf("int64", "string", "[]any")))
-		if r.IntN(6) == 0 {
-			fmt.Fprintf(&source, "func (%s%s) %s() ([]byte, error) { return []byte(\"%d\"), nil }\n", oneOf("", "*"), name, oneOf("MarshalJSON", "MarshalText"), i)
-		}
-		names = append(names, name)
-		fmt.Fprintf(&list, "reflect.TypeFor[%s](),\n", name)
-	}
-	return fmt.Sprintf("package main\nimport (\"reflect\"; \"time\")\nconst seed = %d\nvar _ time.Time\nvar types = []reflect.Type{\n%s}\n%s", seed, &list, &source)
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"crypto/sha256"
 	"encoding/gob"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ type stepped struct {
 	dataDir string
 	steps   *gob.Encoder
 	answers *gob.Decoder
+	twin    *stepped // if set, it gets the same steps
 }
 
 func startStepped(t *testing.T, program string) *stepped {
@@ -48,11 +50,14 @@ func startStepped(t *testing.T, program string) *stepped {
 			t.Error(err)
 		}
 	})
-	return &stepped{t, filepath.Join(cmd.Dir, "data"), gob.NewEncoder(in), gob.NewDecoder(out)}
+	return &stepped{t, filepath.Join(cmd.Dir, "data"), gob.NewEncoder(in), gob.NewDecoder(out), nil}
 }
 
 // do returns the reply, which is empty for a step that is no command, and the key events.
 func (s *stepped) do(step ...string) (reply transcript.Reply, events []string) {
+	if s.twin != nil {
+		s.twin.do(step...)
+	}
 	var answer [2][]byte
 	err := s.steps.Encode(step)
 	if err == nil {
@@ -133,41 +138,83 @@ func entriesIn(path string) ([]byte, error) {
 	return []byte(strings.Join(lines, "\n")), err
 }
 
-// lockstep is our server and that of a release. Both get the same steps.
+// lockstep compares our server with the answers that a release has given to the same steps.
 type lockstep struct {
-	t            *testing.T
-	ours, theirs *stepped
-	count        int
+	t       *testing.T
+	ours    *stepped // with -record, this is the release, and our server is its twin
+	release *harness.Oracle
+	count   int
+	block   []string // the answers since the last comparison
 }
 
-// do fails unless both give the same reply and the same events, in the same order.
+// answersInBlock share one digest, which keeps the oracle's file small.
+const answersInBlock = 50
+
+func startLockstep(t *testing.T, file string) *lockstep {
+	release := harness.NewOracle(t, file)
+	l := &lockstep{t: t, ours: startStepped(t, release.Program("lockstep", lockstepProgram)), release: release}
+	if release.Records() {
+		ours, err := harness.BuildProgram("lockstep", lockstepProgram)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.ours.twin = startStepped(t, ours)
+	}
+	return l
+}
+
+// do demands the reply and the events of the release, in the same order.
 func (l *lockstep) do(step ...string) transcript.Reply {
-	l.count++
-	got, gotEvents := l.ours.do(step...)
-	want, wantEvents := l.theirs.do(step...)
-	if got.String() != want.String() {
-		l.t.Fatalf("step %d, %.100q:\n got %.2000s\nwant %.2000s", l.count, step, got, want)
-	}
-	if !slices.Equal(gotEvents, wantEvents) {
-		l.t.Fatalf("step %d, %.100q has other events:\n got %.2000s\nwant %.2000s", l.count, step, gotEvents, wantEvents)
-	}
-	return got
+	reply, events := l.ours.do(step...)
+	l.note(fmt.Sprintf("%.100q", step), fmt.Sprint(reply.String(), " ", events))
+	return reply
 }
 
-// compareFiles is for closed stores.
+// note adds an answer to the block.
+func (l *lockstep) note(question string, answer any) {
+	l.count++
+	text := fmt.Sprint(answer)
+	l.block = append(l.block, fmt.Sprintf("%d %s: %.200s %.8x", l.count, question, text, sha256.Sum256([]byte(text))))
+	if len(l.block) == answersInBlock {
+		l.compare()
+	}
+}
+
+// compare ends the block.
+func (l *lockstep) compare() {
+	text := strings.Join(l.block, "\n")
+	l.block = l.block[:0]
+	if !l.release.Agrees(text) {
+		l.t.Fatalf("the release has given another answer to one of these steps:\n%s", text)
+	}
+	if l.release.Records() {
+		l.t.Log("\n" + text)
+	}
+}
+
+// compareFiles is for a closed store. Each file has a digest of its own.
 func (l *lockstep) compareFiles() {
-	got, want := l.ours.stored(), l.theirs.stored()
-	harness.WantEqual(l.t, slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got)))
-	for name := range want {
-		if !bytes.Equal(got[name], want[name]) {
+	l.compare()
+	files := l.ours.stored()
+	names := slices.Sorted(maps.Keys(files))
+	l.note("the files", names)
+	l.compare()
+	for _, name := range names {
+		if !l.release.Agrees(string(files[name])) {
 			l.t.Fatalf("after step %d, %s has other contents", l.count, name)
 		}
 	}
 }
 
-// takeFiles replaces the files of a closed store by those of another.
-func (s *stepped) takeFiles(from *stepped) {
-	if err := errors.Join(os.RemoveAll(s.dataDir), os.CopyFS(s.dataDir, os.DirFS(from.dataDir))); err != nil {
+// changeFiles is for a closed store. A twin's files then replace those of the release, because the order of the keys
+// after a start depends on where the pieces of a checkpoint end.
+func (s *stepped) changeFiles(change func(dataDir string)) {
+	if s.twin == nil {
+		change(s.dataDir)
+		return
+	}
+	change(s.twin.dataDir)
+	if err := errors.Join(os.RemoveAll(s.dataDir), os.CopyFS(s.dataDir, os.DirFS(s.twin.dataDir))); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -22,13 +22,6 @@ func clientAt(t *testing.T, addr string) *client.Client {
 	return client.New(rdb)
 }
 
-func succeeds(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // wantKept checks that the keys are duplicates, and for how long after their ACCEPT.
 func wantKept(t *testing.T, c *client.Client, retention time.Duration, keys ...string) {
 	t.Helper()

@@ -123,6 +123,18 @@ func TestOnlyTheOperatorEndsAQuarantine(t *testing.T) {
 	require.Regexp(t, `\nstarted [1-9].*\n.*\ndrill false\n$`, string(text), "otherwise v0.14 would announce the restore again")
 }
 
+// v0.14 ignores a quarantine, and rewrites RESTORED without its line. Operations have begun since, so it is over.
+func TestAStoreThatV014HasServedLeavesItsQuarantine(t *testing.T) {
+	t.Parallel()
+	dir := restoredFrom(t, backupWith(t, func(*client) {}))
+	require.True(t, startsInQuarantine(t, dir))
+	note := datadir.ReadRestored(vfs.OS(), dir)
+	note.QuarantineLSN = 0
+	require.NoError(t, note.Write(vfs.OS(), dir))
+	require.False(t, startsInQuarantine(t, dir))
+	require.False(t, startsInQuarantine(t, dir))
+}
+
 func TestWhichRestoresBeginAQuarantine(t *testing.T) {
 	t.Parallel()
 	dest, again, rdbFile := backupWith(t, func(*client) {}), t.TempDir(), filepath.Join(t.TempDir(), "dump.rdb")

@@ -1,5 +1,5 @@
 // This program gives random values to Run, and prints what a user or a later release can see of them. The test
-// adds a file that defines seed and types, and builds both with this tree and with a release.
+// adds a file that defines seed and types, and builds both.
 package main
 
 import (

@@ -6,7 +6,7 @@
 // strings: a command, or one of the words in order. The answer is the reply and the key events. The store is in the
 // directory data.
 //
-// A test also builds this file in the tree of v0.10, so it must use only what that release has.
+// The answers in e2e/testdata/lockstep-v0.10.txt come from a build of this file in the tree of v0.10.
 package main
 
 import (

@@ -20,16 +20,11 @@ import (
 // same log and the same entries of checkpoints. Only the figures of memory may differ.
 func TestPackedKeysAnswerAsTheUnpackedRelease(t *testing.T) {
 	t.Parallel()
-	theirs := harness.OurProgramOnRelease(t, "v0.10", lockstepProgram)
-	ours, err := harness.BuildProgram("lockstep", lockstepProgram)
-	if err != nil {
-		t.Fatal(err)
-	}
 	for run := range testsize.Of(3, 48) {
 		t.Run(strconv.Itoa(run), func(t *testing.T) {
 			d := &differential{
-				lockstep: &lockstep{t: t, ours: startStepped(t, ours), theirs: startStepped(t, theirs)},
-				rnd:      rand.New(rand.NewPCG(seedOf(t), 0)), slots: run%4 == 1,
+				lockstep: startLockstep(t, "testdata/lockstep-v0.10.txt"),
+				rnd:      rand.New(rand.NewPCG(uint64(run), 0)), slots: run%4 == 1,
 			}
 			d.run([]uint32{0, 1<<16 - 3, 1<<24 - 3}[run%3], []string{"volatile-ttl", "allkeys-lru", "volatile-lfu", "allkeys-random"}[run%4])
 		})
@@ -50,7 +45,7 @@ func (d *differential) run(lastFile uint32, policy string) {
 	d.open()
 	if lastFile > 0 {
 		d.do("!close")
-		d.leaveResultFile(lastFile)
+		d.ours.changeFiles(func(dataDir string) { d.leaveResultFile(dataDir, lastFile) })
 		d.open()
 	}
 	const rounds = 4
@@ -63,23 +58,21 @@ func (d *differential) run(lastFile uint32, policy string) {
 		d.readAll()
 		d.do("!close")
 		d.compareFiles()
-		if round%2 == 0 {
-			d.theirs.takeFiles(d.ours)
-		} else {
-			d.ours.takeFiles(d.theirs)
-		}
-		if round == rounds-2 {
-			d.damageResultFiles()
-		}
+		d.ours.changeFiles(func(dataDir string) {
+			if round == rounds-2 {
+				d.damageResultFiles(dataDir)
+			}
+		})
 		d.open()
 	}
 	d.fill()
 	d.evictAll(policy)
-	left := d.theirs.sortedKeys()
-	harness.WantEqual(d.t, left, d.ours.sortedKeys())
+	left := d.ours.sortedKeys()
+	d.note("the keys that are left", left)
 	d.do("!close")
 	d.open()
 	harness.WantEqual(d.t, left, d.ours.sortedKeys()) // the log has the keys that were evicted
+	d.compare()
 }
 
 func (s *stepped) sortedKeys() (keys []string) {
@@ -96,29 +89,25 @@ func (d *differential) open() {
 	d.do("!open", map[bool]string{true: "slots"}[d.slots])
 	for _, db := range []string{"1", "0"} {
 		d.do("SELECT", db)
-		harness.WantEqual(d.t, d.theirs.sortedKeys(), d.ours.sortedKeys()) // the events differ
+		d.note("the keys", d.ours.sortedKeys()) // the events differ
 	}
 }
 
 // leaveResultFile leaves what a crash can. A start removes that file, and numbers new ones from there.
-func (d *differential) leaveResultFile(id uint32) {
-	for _, s := range []*stepped{d.ours, d.theirs} {
-		dir := filepath.Join(s.dataDir, results.DirName)
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			d.t.Fatal(err)
-		}
-		harness.Write(d.t, filepath.Join(dir, results.Name(id)), nil)
+func (d *differential) leaveResultFile(dataDir string, id uint32) {
+	dir := filepath.Join(dataDir, results.DirName)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		d.t.Fatal(err)
 	}
+	harness.Write(d.t, filepath.Join(dir, results.Name(id)), nil)
 }
 
 // damageResultFiles damages the beginning of each file. The log may have changes of those records.
-func (d *differential) damageResultFiles() {
-	for _, s := range []*stepped{d.ours, d.theirs} {
-		for _, name := range harness.FilesIn(d.t, s.dataDir, results.DirName+"/*") {
-			b := harness.Read(d.t, name)
-			b[40] ^= 1
-			harness.Write(d.t, name, b)
-		}
+func (d *differential) damageResultFiles(dataDir string) {
+	for _, name := range harness.FilesIn(d.t, dataDir, results.DirName+"/*") {
+		b := harness.Read(d.t, name)
+		b[40] ^= 1
+		harness.Write(d.t, name, b)
 	}
 }
 
@@ -309,25 +298,25 @@ func (d *differential) readAll() {
 // evictAll does not compare the order of the events, because the size of the entries decides how many go together.
 func (d *differential) evictAll(policy string) {
 	d.do("!evict", policy)
-	var events [2][]string
-	for i, s := range []*stepped{d.ours, d.theirs} {
-		for _, step := range [][]string{{"SET", "{shop}more", "1"}, {"!pass", "1000"}, {"!tick"}} {
-			_, more := s.do(step...)
-			events[i] = append(events[i], more...)
-		}
-		slices.Sort(events[i])
+	var events []string
+	for _, step := range [][]string{{"SET", "{shop}more", "1"}, {"!pass", "1000"}, {"!tick"}} {
+		_, more := d.ours.do(step...)
+		events = append(events, more...)
 	}
-	harness.WantEqual(d.t, events[1], events[0])
-	if evicted := strings.Count(strings.Join(events[0], ""), "__:evicted"); evicted < differentialKeys/2 {
+	slices.Sort(events)
+	d.note("the events of the eviction", events)
+	if evicted := strings.Count(strings.Join(events, ""), "__:evicted"); evicted < differentialKeys/2 {
 		d.t.Fatalf("only %d keys were evicted", evicted)
 	}
 }
 
 // compareMemory checks that the comparison is about packed entries.
 func (d *differential) compareMemory() {
-	onDisk, theirsOnDisk := d.ours.info("results_on_disk"), d.theirs.info("results_on_disk")
-	savedBytes := d.theirs.info("memory_entry_bytes") - d.ours.info("memory_entry_bytes")
-	if onDisk != theirsOnDisk || onDisk < differentialKeys/3 || savedBytes < 15*onDisk {
-		d.t.Fatalf("we have %d records on disk and save %d bytes, and the release has %d records", onDisk, savedBytes, theirsOnDisk)
+	onDisk, entryBytes := d.ours.info("results_on_disk"), d.ours.info("memory_entry_bytes")
+	d.note("the records on disk", onDisk)
+	d.compare()
+	savedBytes := d.release.Number(entryBytes) - entryBytes
+	if onDisk < differentialKeys/3 || savedBytes < 15*onDisk && !d.release.Records() {
+		d.t.Fatalf("we have %d records on disk, and save %d bytes", onDisk, savedBytes)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// With the same file, the gateway of a release may have no inbox for GitHub, while today's has one.
+// GitHub never retries, so its route has an inbox by default. The gateways of both releases share that inbox.
 func TestGitHubsEventsRunOnceThroughAnUpgradeAndARollback(t *testing.T) {
 	t.Parallel()
 	service, store := harness.StartService(t, "node"), harness.Start(t, t.TempDir())
@@ -65,5 +65,48 @@ func TestGitHubsEventsRunOnceThroughAnUpgradeAndARollback(t *testing.T) {
 	}
 	if logs := newer.Log.String() + older.Log.String(); strings.Contains(logs, "confirm-change") {
 		t.Errorf("a gateway asks for a confirmation:\n%s", logs)
+	}
+}
+
+// Each step has another upstream, as blue and green do, and none has confirm-change.
+func TestEachReleaseTakesOverTheRecordsAndTheInboxOfTheOther(t *testing.T) {
+	t.Parallel()
+	older := harness.ProgramOfRelease(t, harness.LastRelease(t), "./cmd/hapax")
+	for name, newStore := range map[string]func(*testing.T) string{
+		"server":   func(t *testing.T) string { return harness.StartPaced(t, t.TempDir()).Addr },
+		"postgres": func(t *testing.T) string { return testserver.StartPostgres(t).URL() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			store := newStore(t)
+			inbox := harness.OperatorAt(t, store)
+			inbox.Tool = "inbox"
+			var sent []string
+			// Each deployment delivers the event that the one before has left waiting, and leaves one itself.
+			for i, program := range []string{older, harness.HapaxProgram(t), older, harness.HapaxProgram(t)} {
+				service, port := harness.StartService(t, "python3"), testserver.FreePort(t)
+				to := fmt.Sprintf("upstream: %q, service: shop, ", service.URL())
+				g := harness.StartWebProgram(t, t.TempDir(), port, program, "gateway", "--listen", "127.0.0.1:"+port, "--store", store, "--config",
+					harness.WriteRoutes(t, to+"path: /pay, scope: shared", to+"path: /hook, webhook: github, secret-env: SECRET, inbox: true"))
+				want := map[string]int{fmt.Sprint("pay", i): 1}
+				if i > 0 {
+					waiting := fmt.Sprint("hook", i-1)
+					want[waiting] = 1
+					inbox.Want(0, "", "resume", "--all")
+					g.AwaitLog("sender_id=" + waiting + " outcome=accepted")
+				}
+				inbox.Want(0, "", "pause", "/hook")
+				sent = append(sent, fmt.Sprint("pay", i), fmt.Sprint("hook", i))
+				for _, name := range sent {
+					harness.WantPost(t, g.URL()+"/"+strings.TrimRight(name, "0123"), name, http.StatusOK)
+				}
+				inbox.Want(0, fmt.Sprint("hook", i), "list", "--state", "waiting")
+				g.Stop(syscall.SIGTERM)
+				wantRuns(t, service, fmt.Sprint(want))
+				if log := g.Log.String(); strings.Contains(log, "confirm-change") || strings.Contains(log, "belongs to") {
+					t.Errorf("deployment %d warns:\n%s", i, log)
+				}
+			}
+		})
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/hapaxkv/hapax/e2e/harness"
 )
 
-// Two gateways of v0.14 are upgraded one by one and then rolled back, while clients send payments and
+// Two gateways of the last release are upgraded one by one and then rolled back, while clients send payments and
 // webhooks. After each restart, earlier requests are retried at both gateways. Nothing runs twice.
 func TestARollingUpgradeAndARollbackRunNothingTwice(t *testing.T) {
 	t.Parallel()
-	older := harness.ProgramOfRelease(t, "v0.14", "./cmd/hapax")
+	older := harness.ProgramOfRelease(t, harness.LastRelease(t), "./cmd/hapax")
 	onEachSharedStore(t, func(t *testing.T, store string) {
 		f := &fleet{t: t, service: harness.NewCountingService(t), store: store, program: older, paths: []string{"/pay", "/hook", "/token", "/token/strict"}}
 		to := fmt.Sprintf("upstream: %q, service: shop, ", f.service.URL)
