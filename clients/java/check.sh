@@ -76,20 +76,12 @@ test-at)
 	;;
 test-across)
 	maven test-compile
-	# The old end is v0.14 with its own oldest versions, because users have records that it stored on Java 17.
-	# Its copy lies two folders below the root, so its tests build the server of this checkout.
-	mkdir -p bin
-	data=$(mktemp -d) release=$(mktemp -d "$PWD/bin/java.XXXXXX")
-	trap 'rm -rf "$data" "$release"' EXIT
-	commit=$(sed -n 's/.*v0\.14 is .\([0-9a-f]*\).*/\1/p' CHANGELOG.md)
-	git archive "${commit:?CHANGELOG.md names no commit for v0.14}:clients/java" | tar -x -C "$release"
-	git archive "$commit" tools | tar -x -C "$release"
-	in_release() (cd "$release" && here=$release "$@")
-	in_release maven test-compile
+	data=$(mktemp -d)
+	trap 'rm -rf "$data"' EXIT
 	across=(-Dtest=AcrossVersions "-Dacross.dir=$data")
-	in_release run_at oldest "${across[@]}" -Dacross.store=oldest
+	run_at oldest "${across[@]}" -Dacross.store=oldest
 	run_at newest "${across[@]}" -Dacross.store=newest -Dacross.replay=oldest
-	in_release run_at oldest "${across[@]}" -Dacross.replay=newest
+	run_at oldest "${across[@]}" -Dacross.replay=newest
 	;;
 test-kotlin)
 	maven test "$test_jvm" -Pkotlin -Dtest=KotlinTest

@@ -70,15 +70,8 @@ test-across) # what one end has stored replays at the other, and so does what v0
 	python=$(venv test)
 	oldest=$(venv_at oldest)
 	newest=$(venv_at newest)
-	# v0.14 is the last release for Python 3.10. Its own script installs the oldest versions that it has promised.
-	release=$(mktemp -d)
-	trap 'rm -rf "$release"' EXIT
-	commit=$(grep -oE 'v0\.14 is `[0-9a-f]+' "$here/../../CHANGELOG.md" | cut -d '`' -f 2)
-	git -C "$here/../.." archive "$commit" clients/python tools | tar -x -C "$release"
-	released=$("$release/clients/python/check.sh" which oldest)
 	cd "$here"
-	OLDEST_PYTHON=$oldest NEWEST_PYTHON=$newest RELEASED_PYTHON=$released RELEASED_SOURCE=$release/clients/python/src \
-		"$python" -m pytest -q tests/across_ends.py
+	OLDEST_PYTHON=$oldest NEWEST_PYTHON=$newest "$python" -m pytest -q tests/across_ends.py
 	;;
 test-workflows)
 	python=$(venv workflows)

@@ -1,32 +1,19 @@
-// Seeded JSON and values give the same values, fingerprints, stored bytes and errors as with v0.7 and v0.14.
-// HAPAX_SEED repeats a run, and HAPAX_VALUES sets the number of values.
+// Seeded JSON and values give the same values, fingerprints, stored bytes and errors as with v0.7 and the last release.
+// The answers of v0.7 are frozen. For the others, HAPAX_SEED repeats a run, and HAPAX_VALUES sets the number of values.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { hash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { packageDir, root, tempDir } from './kit.mjs';
+import { packageDir } from './kit.mjs';
+import { importLastRelease } from './last-release.mjs';
 
 const require = createRequire(import.meta.url);
 const [seed, count] = [Number(process.env.HAPAX_SEED ?? 1), Number(process.env.HAPAX_VALUES ?? 3000)];
 
-/** Builds the modules for values and digests from the commit that CHANGELOG.md names. */
-function buildRelease(release) {
-  const [, commit] = new RegExp(`${release} is\\s+\\W(\\w+)`).exec(readFileSync(`${root}CHANGELOG.md`, 'utf8'));
-  const [dir, ts] = [tempDir(), require('typescript')];
-  const input = execFileSync('git', ['archive', `${commit}:clients/js/src`], { cwd: root, maxBuffer: 1 << 26 });
-  execFileSync('tar', ['-x', '-C', dir], { input });
-  for (const name of ['value', 'digest', 'options', 'stored']) {
-    const compilerOptions = { module: 'commonjs', target: 'es2025' };
-    const { outputText } = ts.transpileModule(readFileSync(`${dir}/${name}.ts`, 'utf8'), { compilerOptions });
-    writeFileSync(`${dir}/${name}.js`, outputText);
-  }
-  return dir;
-}
-
 const load = (dir, ...names) => Object.assign({}, ...names.map((name) => require(`${dir}/${name}.js`)));
-const [released, last] = ['v0.7', 'v0.14'].map((release) => load(buildRelease(release), 'value', 'digest'));
+const last = await importLastRelease('value', 'digest', 'canonical', 'json');
 const current = load(`${packageDir}dist`, 'value', 'digest', 'canonical', 'json');
 process.emitWarning = () => {}; // of arrays with names
 
@@ -43,6 +30,9 @@ const number = () =>
   pick('', '', '', `.${someDigits()}`, '.0', '.30000000000000004', `.${'0'.repeat(16)}`) +
   pick('', '', '', '', '', 'e400', 'E-400', 'e+5', 'e-323', `e${'0'.repeat(16)}1`);
 
+// The last bit of a power or a sine can depend on the processor, and the frozen answers must not.
+const tenTo = (exponent) => Number(`1e${exponent}`);
+
 const double = () =>
   pick(1, 1, 1, -1) *
   pick(
@@ -51,8 +41,8 @@ const double = () =>
     below(2000) / 100,
     below(2000) * 0.01,
     (2 ** 31 - 2 + below(4)) / pick(1, 100),
-    10 ** below(23) - below(2),
-    Math.sin(below(1e6)) * 10 ** (below(40) - 15),
+    tenTo(below(23)) - below(2),
+    (below(2 ** 31) / (2 ** 31 - 1)) * tenTo(below(40) - 15),
   );
 
 const text = () =>
@@ -88,20 +78,37 @@ function observe({ decodeValue, encodeValue, runFingerprint, canonicalDocument }
   ].map(attempt);
 }
 
-test('generated values', () => {
+const someDocument = () => (below(20) ? pick(json, json, compact)() : json().slice(0, -1));
+
+test('generated values, as in v0.7', () => {
+  const file = `${packageDir}test/testdata/values-v0.7.txt`;
+  const [, comment, words] = /^((?:#.*\n)*)(.*)/.exec(readFileSync(file, 'utf8'));
+  const digestOf = (modules, document) => {
+    const all = { depth: null, maxArrayLength: null, maxStringLength: null, breakLength: Infinity };
+    return hash('sha256', inspect(observe(modules, Buffer.from(document)), all), 'base64url').slice(0, 4);
+  };
+  state = 1;
+  const documents = Array.from({ length: 3000 }, someDocument);
+  if (process.env.HAPAX_RECORD) {
+    const released = load(process.env.HAPAX_RECORD, 'value', 'digest');
+    return writeFileSync(file, `${comment}${documents.map((document) => digestOf(released, document)).join(' ')}\n`);
+  }
+  const wanted = words.split(' ');
+  for (const [n, document] of documents.entries()) assert.equal(digestOf(current, document), wanted[n], document);
+});
+
+test('generated values, as in the last release', () => {
+  state = seed;
   for (let n = 0; n < count; n++) {
-    const document = below(20) ? pick(json, json, compact)() : json().slice(0, -1);
-    const bytes = Buffer.from(document);
-    for (const release of [released, last])
-      assert.deepEqual(observe(current, bytes), observe(release, bytes), `HAPAX_SEED=${seed}: ${document}`);
+    const bytes = Buffer.from(someDocument());
+    assert.deepEqual(observe(current, bytes), observe(last, bytes), `HAPAX_SEED=${seed}: ${bytes}`);
   }
 });
 
 test('1e400 is text only beside 16 digits, as in v0.7', () => {
-  for (const { decodeValue } of [released, current]) {
-    assert.deepEqual(decodeValue(Buffer.from('[1e400,"1234567890123456789"]')), ['1e400', '1234567890123456789']);
-    assert.deepEqual(decodeValue(Buffer.from('[1e400,"123"]')), [Infinity, '123']);
-  }
+  const { decodeValue } = current;
+  assert.deepEqual(decodeValue(Buffer.from('[1e400,"1234567890123456789"]')), ['1e400', '1234567890123456789']);
+  assert.deepEqual(decodeValue(Buffer.from('[1e400,"123"]')), [Infinity, '123']);
 });
 
 const characters = [...'aB \0\n\x1f"\\\x7f\x80é\u07ff\u0800注\ud7ff\ue000\uffff😀'];

@@ -1,6 +1,6 @@
 """Records that one end of tools/versions.txt has stored replay at the other. `check.sh test-across` runs this file.
 
-The end "released" is the package of v0.14 on Python 3.10, with the oldest frameworks that it has promised.
+So do the frozen records that v0.14 has stored on Python 3.10, with the oldest frameworks that it has promised.
 """
 
 import json
@@ -9,9 +9,11 @@ import subprocess
 from pathlib import Path
 
 import pytest
+import redis
+from frozen import read_frozen, store_frozen, store_records
 from kit import PACKAGE, Server
 
-TAGGED = "celery with a tagged value"
+REPLAYS = ["run hold json", "decorator hold", "tagged object", "celery by key", "wsgi hold-ietf", "asgi hold-ietf"]
 # The fingerprints that docs/versions.md says depend on the version of Python, each with its way out. The text of the
 # address is left out, because patch releases have changed it too.
 FRAGILE = """
@@ -41,13 +43,10 @@ def answers(end: str, server: Server, text: str, source: str = "") -> dict[str, 
     """Run `source` or release_program.py at this end. Whatever runs in it returns `text`."""
     program = ["-c", source] if source else [PACKAGE / "tests/release_program.py"]
     command = [os.environ[f"{end.upper()}_PYTHON"], *program, str(server.port), text]
-    package = os.environ["RELEASED_SOURCE"] if end == "released" else str(PACKAGE / "src")
-    return json.loads(subprocess.check_output(command, env={**os.environ, "PYTHONPATH": package}))
+    return json.loads(subprocess.check_output(command, env={**os.environ, "PYTHONPATH": str(PACKAGE / "src")}))
 
 
-@pytest.mark.parametrize(
-    ("first", "second"), [("oldest", "newest"), ("newest", "oldest"), ("released", "newest"), ("newest", "released")]
-)
+@pytest.mark.parametrize(("first", "second"), [("oldest", "newest"), ("newest", "oldest")])
 def test_a_retry_gets_the_same_at_either_end(first: str, second: str, tmp_path: Path) -> None:
     """A retry may change a record, as when it runs after a failure. So each of the two retries has its own server."""
     retries = {}
@@ -55,18 +54,23 @@ def test_a_retry_gets_the_same_at_either_end(first: str, second: str, tmp_path: 
         with Server(tmp_path / end) as server:
             answers(first, server.ready(), "stored")
             retries[end] = answers(end, server, "run again")
-    retries.get("released", {}).pop("name hapax.SharedKeysWarning", None)  # that mistake is a TypeError now
-    if second == "released":  # Celery 5.2 does not know the type tags of 5.3, in a stored value as in a message
-        assert retries[second].pop(TAGGED) == "['stored', {'__type__': 'decimal', '__value__': '1.10'}]"
-        assert retries[first].pop(TAGGED) == "['stored', Decimal('1.10')]"
     assert retries[second] == retries[first]
-    replays = ["run hold json", "decorator hold", "tagged object", "celery by key", "wsgi hold-ietf", "asgi hold-ietf"]
-    assert all("stored" in retries[second][question] for question in replays)
+    assert all("stored" in retries[second][question] for question in REPLAYS)
+
+
+def test_a_retry_gets_the_same_as_on_python_3_10(tmp_path: Path) -> None:
+    frozen = read_frozen("v0.14-on-python-3.10.json")
+    with Server(tmp_path) as server, redis.Redis.from_url(server.ready().url) as db:
+        store_records(db, frozen["Records"])
+        retries = answers("newest", server, "run again")
+    del frozen["Answers"]["name hapax.SharedKeysWarning"]  # that mistake is a TypeError now
+    assert {question: retries.get(question) for question in frozen["Answers"]} == frozen["Answers"]
+    assert all("stored" in retries[question] for question in REPLAYS)
 
 
 def test_the_fingerprints_that_an_upgrade_changes_and_their_ways_out(tmp_path: Path) -> None:
-    with Server(tmp_path) as server:
-        answers("released", server.ready(), "stored", FRAGILE)
+    with Server(tmp_path) as server, redis.Redis.from_url(server.ready().url) as db:
+        store_frozen(db, "v0.14 on Python 3.10: fragile fingerprints", "")
         retries = answers("newest", server, "run again", FRAGILE)
     assert [retries[key] for key in ("lambda", "enum")] == ["key-reused"] * 2
     assert [retries[key] for key in ("name", "value", "packed")] == ["stored"] * 3

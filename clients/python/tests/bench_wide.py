@@ -1,4 +1,4 @@
-"""The CPU time of a new call with 100 KB of data: python tests/bench_wide.py redis://localhost:6379 [v0.14]
+"""The CPU time of a new call with 100 KB of data: python tests/bench_wide.py redis://localhost:6379 [v0.15]
 
 The baseline is Python's JSON of that data, one SHA-256 and two commands. It takes turns with Hapax and with AWS Lambda
 Powertools, on the same server. Each row is a line of JSON with a figure for each turn: Hapax's microseconds as "cpu",

@@ -117,7 +117,7 @@ def ask_tagged_values() -> None:
         "decimal": Decimal("1.10"),
         "uuid": uuid.UUID(int=1),
         "datetime": datetime.datetime(2026, 10, 25, 2, 30, fold=1, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin")),
-        "datetime in UTC": datetime.datetime(2026, 1, 2, tzinfo=datetime.timezone.utc),
+        "datetime in UTC": datetime.datetime(2026, 1, 2, tzinfo=datetime.UTC),
         "date": datetime.date(2026, 1, 2),
         "time": datetime.time(1, 2, 3, 4),
         "timedelta": datetime.timedelta(1, 2, 3),

@@ -1,4 +1,4 @@
-"""The package of a release, from the commit that CHANGELOG.md names."""
+"""The package of a release, from the commit that CHANGELOG.md names. Tests build only the last release."""
 
 import importlib.util
 import re
@@ -8,14 +8,15 @@ from pathlib import Path
 from types import ModuleType
 
 ROOT = Path(__file__).resolve().parents[3]
+COMMITS = dict(re.findall(r"(v[0-9.]+) is `([0-9a-f]+)`", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")))
+*_, LAST_RELEASE = COMMITS
 
 
 def unpack_release(release: str, folder: Path) -> Path:
     """Return the package's folder, which is below `folder`."""
-    found = re.search(rf"{re.escape(release)} is `([0-9a-f]+)`", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"))
-    if not found:
+    if release not in COMMITS:
         raise LookupError(f"CHANGELOG.md names no commit for {release}")
-    archive = subprocess.check_output(["git", "archive", f"{found[1]}:clients/python/src/hapax"], cwd=ROOT)
+    archive = subprocess.check_output(["git", "archive", f"{COMMITS[release]}:clients/python/src/hapax"], cwd=ROOT)
     target = folder / release / "hapax"
     target.mkdir(parents=True)
     subprocess.run(["tar", "-x", "-C", target], input=archive, check=True)

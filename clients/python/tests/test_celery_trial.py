@@ -1,6 +1,6 @@
 """The trial in `celery_trial`: one short seed, or `TRIAL_SEEDS` seeds from `HAPAX_SEED` on and the cases for RabbitMQ.
 
-With `TRIAL_RELEASE=v0.14`, the worker has the package of that release.
+With `TRIAL_RELEASE=v0.15`, the worker has the package of that release.
 """
 
 import json

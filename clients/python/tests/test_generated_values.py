@@ -1,6 +1,7 @@
-"""Seeded values give the same commands, values, warnings and errors as with the package of v0.7.
+"""Seeded values give the same commands, values, warnings and errors as with v0.7, and as with the last release.
 
-HAPAX_SEED repeats a run, and HAPAX_VALUES sets the number of values.
+The answers of v0.7 are frozen. Beside the last release, HAPAX_SEED repeats a run, and HAPAX_VALUES sets the number of
+values.
 """
 
 import collections
@@ -8,24 +9,28 @@ import dataclasses
 import enum
 import functools
 import gc
+import hashlib
 import importlib
 import itertools
 import json
 import os
 import random
+import re
 import subprocess
 import sys
 import warnings
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import date
 from decimal import Decimal
+from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple, TypedDict
 from uuid import UUID
 
 import pydantic
 import pytest
+from frozen import TESTDATA, read_frozen
 from kit import HOUR, PACKAGE, own_warnings
 from released import import_release
 
@@ -135,31 +140,57 @@ def described(value: Any) -> object:
     return type(value), repr(value), getattr(value, "note", None)
 
 
-@pytest.fixture(scope="module")
-def released(tmp_path_factory: pytest.TempPathFactory) -> ModuleType:
-    return import_release("v0.7", tmp_path_factory.mktemp("release"))
+Check = Callable[..., None]
 
 
-def test_generated_values(released: ModuleType) -> None:
-    rng, now, before = random.Random(SEED), Observer(hapax), Observer(released)
-    for n in range(VALUES):
+@pytest.fixture
+def as_in_v07(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Check]:
+    """Give a function that calls an Observer, and compares the digest of its answer with the next one of v0.7.
+
+    With HAPAX_RECORD=1, the calls go to the package of v0.7, and their digests replace those of the test.
+    """
+    frozen, records, got = read_frozen("values-v0.7.json"), "HAPAX_RECORD" in os.environ, []
+    observe = Observer(import_release("v0.7", tmp_path) if records else hapax)
+    wanted = frozen.get(request.node.name, "").split()
+
+    def check(fn: Callable[..., object], fingerprint: object = None) -> None:
+        answer = re.sub(r" at 0x[0-9a-f]+", "", ascii(observe(fn, fingerprint)))
+        got.append(hashlib.sha256(answer.encode()).hexdigest()[:6])
+        assert records or got[-1] == wanted[len(got) - 1], f"call {len(got)} differs from v0.7: {answer:.5000}"
+
+    yield check
+    if records:
+        frozen[request.node.name] = " ".join(got)
+        (TESTDATA / "values-v0.7.json").write_text(json.dumps(frozen, indent=2) + "\n")
+
+
+def generated_calls(seed: int, count: int) -> Iterator[tuple[Callable[..., object], object]]:
+    rng = random.Random(seed)
+    for _ in range(count):
         odd = rng.choice([0, 0, 0.1, 0.4])
-        fn, fingerprint = function_of(rng, generate(rng, odd)), generate(rng, odd / 4)
-        assert now(fn, fingerprint) == before(fn, fingerprint), f"HAPAX_SEED={SEED}, value {n}"
+        yield function_of(rng, generate(rng, odd)), generate(rng, odd / 4)
 
 
-def test_values_at_the_limits(released: ModuleType) -> None:
-    now, before = Observer(hapax), Observer(released)
+def test_generated_values(as_in_v07: Check) -> None:
+    for call in generated_calls(1, 1000):
+        as_in_v07(*call)
+
+
+def test_generated_values_of_any_seed(last_release: ModuleType) -> None:
+    now, before = Observer(hapax), Observer(last_release)
+    for n, call in enumerate(generated_calls(SEED, VALUES)):
+        assert now(*call) == before(*call), f"HAPAX_SEED={SEED}, value {n}"
+
+
+def test_values_at_the_limits(as_in_v07: Check) -> None:
     cycle: list[object] = []
     cycle += [cycle, cycle]
     nested = [json.loads('{"a":' * depth + "1" + "}" * depth) for depth in (100, 101, 102, 130)]
     for value in cycle, "x" * (4 << 20), *nested:
-        assert now(lambda op: value) == before(lambda op: value)  # noqa: B023
+        as_in_v07(lambda op: value)  # noqa: B023
 
 
-def test_a_name_can_change_between_calls(released: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
-    now, before = Observer(hapax), Observer(released)
-
+def test_a_name_can_change_between_calls(as_in_v07: Check, monkeypatch: pytest.MonkeyPatch) -> None:
     @dataclasses.dataclass
     class Order:
         total: "Amount"  # noqa: F821
@@ -171,8 +202,8 @@ def test_a_name_can_change_between_calls(released: ModuleType, monkeypatch: pyte
         return {"total": "1"}
 
     for kind in str, Decimal, str:
-        assert now(by_closure) == before(by_closure)
-        assert now(by_field) == before(by_field)
+        as_in_v07(by_closure)
+        as_in_v07(by_field)
         monkeypatch.setitem(globals(), "Amount", kind)
 
 
@@ -200,8 +231,8 @@ def test_a_string_or_a_model_is_compiled_once(monkeypatch: pytest.MonkeyPatch) -
     assert len(compiled) == 2
 
 
-def test_a_name_that_is_defined_late(released: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
-    now, before, module, table = Observer(hapax), Observer(released), ModuleType("models"), {}
+def test_a_name_that_is_defined_late(as_in_v07: Check, monkeypatch: pytest.MonkeyPatch) -> None:
+    module, table = ModuleType("models"), {}
 
     class Model(pydantic.BaseModel):
         total: "Late"  # noqa: F821
@@ -220,15 +251,13 @@ def test_a_name_that_is_defined_late(released: ModuleType, monkeypatch: pytest.M
 
     for kind in Decimal, Box, str, None:
         for fn in [by_name, by_attribute, by_item, by_model] * 2:
-            assert now(fn) == before(fn)
+            as_in_v07(fn)
         monkeypatch.setitem(globals(), "Late", kind)
         module.Late = table[0] = kind
         Model.model_rebuild(force=True)
 
 
-def test_a_call_learns_nothing_from_an_earlier_one(released: ModuleType) -> None:
-    now, before = Observer(hapax), Observer(released)
-
+def test_a_call_learns_nothing_from_an_earlier_one(as_in_v07: Check) -> None:
     @dataclasses.dataclass
     class Base:
         a: Any
@@ -241,13 +270,13 @@ def test_a_call_learns_nothing_from_an_earlier_one(released: ModuleType) -> None
         return value
 
     for value in [Derived(1, Box(2))], [Base(Box(2))], [Base(Box(2)), Derived(1, Box(2)), Base(Box(2))]:  # noqa: B007
-        assert now(fn) == before(fn)
+        as_in_v07(fn)
     Base._sa_class_manager, value = None, []  # as SQLAlchemy maps it
-    assert now(fn) == before(fn)
+    as_in_v07(fn)
     value = {"1": "1"}
     for annotation in dict[str, Any], dict[int, Any], dict[str, Noted | Decimal], dict[str, Decimal | Noted]:
         fn.__annotations__["return"] = annotation
-        assert now(fn) == before(fn)
+        as_in_v07(fn)
 
 
 def test_remembered_annotations_let_go() -> None:
@@ -274,8 +303,8 @@ def test_remembered_annotations_let_go() -> None:
     assert kind() is None
 
 
-def test_a_plain_import_loads_no_adapter_and_keeps_every_name(released: ModuleType) -> None:
-    names = [name for name in vars(released) if name not in ("testing", "SharedKeysWarning") and name[0] != "_"]
+def test_a_plain_import_loads_no_adapter_and_keeps_every_name() -> None:
+    names = read_frozen("names-v0.7.json")
     program = f"""
 import sys, hapax
 assert not {{"hapax.asgi", "hapax.wsgi", "hapax._http"}} & sys.modules.keys()

@@ -681,14 +681,14 @@ def test_acp_repeats_the_headers_of_each_request(site):
 @pytest.mark.parametrize("profile", ["stripe", "acp"])
 def test_a_record_at_the_older_id(site, db, key, mode, profile):
     """The profile ietf has the ids that every profile had in v0.3."""
-    old, new = (site(profile=one, mode=mode, prefix=key, no_upgrade_marks=False) for one in ("ietf", profile))
+    old, new = (site(profile=one, mode=mode, prefix=key) for one in ("ietf", profile))
     assert old.post("a").status == 201 and new.post("a").replayed
     assert (new.post("b").status, new.runs, len(db.keys(key + "*"))) == (201, 1, 2)
 
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("profile", ["stripe", "acp"])
-def test_beside_a_release_that_writes_upgrade_marks(site, last_release, key, mode, profile):
+def test_a_profile_beside_the_last_release(site, last_release, key, mode, profile):
     settings = {"profile": profile, "mode": mode, "prefix": key, "caller": lambda request: "ann"}
     old, new = site(package=last_release, **settings), site(**settings)
     for name, first, second in ("a", old, new), ("b", new, old):

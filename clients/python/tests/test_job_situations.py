@@ -127,12 +127,10 @@ def test_further_options(make):
 
 def test_the_options_that_a_refusal_names_find_the_records(make, db, key, last_release):
     old = last_release.Client(db, timeout=60)
-    for id, options in ("1", {"retention": 60}), ("2", {"key": lambda order, cents=5: order}):
-        with pytest.warns(RuntimeWarning) if id == "1" else contextlib.nullcontext():
-            pay = make(base=last_release.celery.IdempotentTask, client=old, **options)
-        value = pay("order:None", id=id)
-        cured = {"hapax_retention": 60} if id == "1" else options | {"hapax_verbatim_key": True}
-        assert make(**cured)("order:None", id=id) == value == int(id)
+    by_key = {"key": lambda order, cents=5: order, "hapax_verbatim_key": True}
+    for id, options in ("1", {"hapax_retention": 60}), ("2", by_key):
+        value = make(base=last_release.celery.IdempotentTask, client=old, **options)("order:None", id=id)
+        assert make(**options)("order:None", id=id) == value == int(id)
 
 
 def test_a_task_that_is_a_coroutine_function_is_refused(db):

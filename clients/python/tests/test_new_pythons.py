@@ -11,8 +11,8 @@ from uuid import UUID
 
 import pytest
 import redis
+from frozen import store_frozen
 from kit import never, patient, since, warnings_fail
-from released import import_release
 
 import hapax
 from hapax.testing import MemoryStore
@@ -144,15 +144,10 @@ def test_a_record_from_when_the_annotations_had_quotes(db: redis.Redis, define: 
     assert patient(db).run(key, shop.pay) == (shop.Receipt(1, shop.Line(Decimal(5))), True)
 
 
-def test_a_dict_that_a_release_has_stored(db: redis.Redis, define: Define, key: str, tmp_path: Path) -> None:
-    shop, release = (
-        define("def pay(operation: Operation) -> Receipt: return receipt(1)"),
-        import_release("v0.9", tmp_path),
-    )
-    with pytest.warns(release.ReturnTypeWarning):
-        stored = release.Client(db, timeout=60).run(key, shop.pay).value
-    assert stored == {"order": 1, "line": {"amount": Decimal(5)}}
-    assert patient(db).run(key, shop.pay) == (stored, True)
+def test_a_dict_that_a_release_has_stored(db: redis.Redis, define: Define, key: str) -> None:
+    shop = define("def pay(operation: Operation) -> Receipt: return receipt(1)")
+    store_frozen(db, "v0.9: a receipt as a dict", key)
+    assert patient(db).run(key, shop.pay) == ({"order": 1, "line": {"amount": Decimal(5)}}, True)
 
 
 @pytest.mark.parametrize("annotation", ["Path", '"Path"', "Path | UUID"])
@@ -205,10 +200,9 @@ class Cart:
         self.index = frozendict(total=self.total)
 
 
-def test_the_fingerprints_of_a_release_that_ignored_a_frozendict(db: redis.Redis, key: str, tmp_path: Path) -> None:
+def test_the_fingerprints_of_a_release_that_ignored_a_frozendict(db: redis.Redis, key: str) -> None:
     def pay(cart: Cart, options: object = frozendict(a=1)) -> str:
-        return answers.pop()
+        return "again"
 
-    answers, clients = ["again", "first"], (import_release("v0.9", tmp_path).Client(db, timeout=60), patient(db))
-    options = {"key": lambda *arguments: key, "name": "pay", "shared_keys": True}
-    assert [client.idempotent(**options)(pay)(Cart(1.0)) for client in clients] == ["first", "first"]
+    store_frozen(db, "v0.9: a frozendict in a fingerprint", key)
+    assert patient(db).idempotent(key=lambda *arguments: key, name="pay", shared_keys=True)(pay)(Cart(1.0)) == "first"

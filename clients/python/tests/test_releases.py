@@ -7,6 +7,7 @@ import sys
 
 import pytest
 import redis
+from frozen import store_records
 from kit import ROOT, Server
 
 RELEASES = sorted(ROOT.glob("internal/testkit/releases/testdata/*/python.json"))
@@ -17,11 +18,7 @@ assert RELEASES
 def test_records_of_a_release(file, tmp_path):
     frozen = json.loads(file.read_bytes())
     with Server(tmp_path) as server, redis.Redis.from_url(server.ready().url) as db:
-        token = None
-        for command in frozen["Records"]:  # see Records in internal/testkit/releases
-            reply = db.execute_command(*(token if word == "$token" else word.encode("latin-1") for word in command))
-            if command[2] == "CLAIM":
-                token = reply[1]
+        store_records(db, frozen["Records"])
         program = [sys.executable, ROOT / "clients/python/tests/release_program.py", str(server.port), "run again"]
         env = {**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")}
         got = json.loads(subprocess.check_output(program, env=env))

@@ -3,10 +3,10 @@
 import dataclasses
 import functools
 import operator
-import warnings
 
 import pytest
 import redis.asyncio
+from frozen import store_frozen
 from kit import MODES
 
 import hapax
@@ -244,11 +244,11 @@ def wallet_class(package, db, prefix, **options):
 @pytest.mark.parametrize("mode", MODES)
 def test_each_cure_beside_the_last_release(db, key, last_release, mode):
     cured = functools.partial(wallet_class, hapax, db, key, mode=mode)
-    old, service = wallet_class(last_release, db, key, mode=mode), cured(shared_keys=True)
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", last_release.SharedKeysWarning)
-        assert old("ann").pay("7") == service("retry").pay("7") == "ann has paid"
-        assert service("ann").pay("8") == old("retry").pay("8") == "ann has paid"
+    old, service = wallet_class(last_release, db, key, mode=mode, shared_keys=True), cured(shared_keys=True)
+    store_frozen(db, f"v0.14: a method in {mode} mode", key)  # its label has a mark for the object
+    assert service("retry").pay("7") == "ann has paid"
+    assert old("ann").pay("6") == service("retry").pay("6") == "ann has paid"
+    assert service("ann").pay("8") == old("retry").pay("8") == "ann has paid"
 
     by_fingerprint = cured(fingerprint=Wallet.key_for)
     assert by_fingerprint("ann").pay("9") == "ann has paid"
@@ -258,7 +258,7 @@ def test_each_cure_beside_the_last_release(db, key, last_release, mode):
     assert cured(key=Wallet.key_for)("bob").pay("7") == "bob has paid"
 
 
-def test_a_closure_with_shared_keys_finds_the_record_of_the_last_release(db, key, last_release):
-    with pytest.warns(last_release.SharedKeysWarning):
-        last_release.Client(db, timeout=60).idempotent(by_order)(closure(["first"]))(key)
-    assert hapax.Client(db, timeout=60).idempotent(by_order, shared_keys=True)(closure(["retry"]))(key) == ["first"]
+def test_a_closure_with_shared_keys_finds_the_record_of_a_release(db, key):
+    store_frozen(db, "v0.14: a closure", key)
+    client = hapax.Client(db, prefix=key, timeout=60)
+    assert client.idempotent(by_order, shared_keys=True)(closure(["retry"]))("7") == ["first"]

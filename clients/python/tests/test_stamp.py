@@ -5,6 +5,7 @@
 import json
 
 import pytest
+from frozen import store_frozen
 from kit import MODES, ROOT, VECTORS
 from test_http import record, site  # noqa: F401, because it is a fixture
 
@@ -60,10 +61,19 @@ def test_a_route_also_ends_the_refusal_of_a_stored_response(site, key):
     assert site(prefix=key, route=lambda request: "").post(headers=[("Host", "b.example")]).replayed
 
 
-@pytest.mark.parametrize("cures", [{}, {"route": lambda request: "", "compare_except": ["X-Account-Id"]}])
-def test_beside_the_last_release(site, last_release, key, cures):
-    settings = {"prefix": key, "caller": lambda request: "user:1"}
-    old, new = site(package=last_release, **settings), site(**settings, **cures)
+CURES = {"route": lambda request: "", "compare_except": ["X-Account-Id"]}
+
+
+@pytest.mark.parametrize("cures", [{}, CURES])
+def test_a_response_without_a_stamp_fits_every_request(site, db, key, cures):
+    store_frozen(db, "v0.14: a response for ann at a.example", key)
+    s = site(prefix=key, caller=lambda request: "user:1", **cures)
+    assert s.post("a", headers=[*BOB, ("Host", "b.example")]).replayed
+
+
+def test_beside_the_last_release(site, last_release, key):
+    settings = {"prefix": key, "caller": lambda request: "user:1", **CURES}
+    old, new = site(package=last_release, **settings), site(**settings)
     for name, first, second in ("a", old, new), ("b", new, old):
         first.post(name, headers=[*ANN, ("Host", "a.example")])
         assert second.post(name, headers=[*BOB, ("Host", "b.example")]).replayed

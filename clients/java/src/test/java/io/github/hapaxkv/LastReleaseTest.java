@@ -3,7 +3,6 @@ package io.github.hapaxkv;
 import static io.github.hapaxkv.Kit.ROOT;
 import static io.github.hapaxkv.Kit.exec;
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.lang.reflect.InvocationTargetException;
 import java.math.BigDecimal;
@@ -30,8 +29,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Seeded values give the same fingerprints, stored bytes and errors as in v0.14. HAPAX_SEED and
- * HAPAX_VALUES choose other values, and more.
+ * Seeded values give the same fingerprints, stored bytes and errors as in the last release.
+ * HAPAX_SEED and HAPAX_VALUES choose other values, and more.
  */
 class LastReleaseTest {
   private static final long SEED = Long.parseLong(System.getenv().getOrDefault("HAPAX_SEED", "1"));
@@ -42,15 +41,18 @@ class LastReleaseTest {
 
   private final Random random = new Random(SEED);
 
-  /** Builds the classes from the commit that CHANGELOG.md names. */
+  /** Builds the classes from the last commit that CHANGELOG.md names. */
   @BeforeAll
   static void buildRelease(@TempDir Path dir) throws Exception {
-    var commit =
-        Pattern.compile("v0\\.14 is\\s+`(\\w+)`")
-            .matcher(Files.readString(ROOT.resolve("CHANGELOG.md")));
-    assertTrue(commit.find());
+    String commit =
+        Pattern.compile("v[0-9.]+ is `(\\w+)`")
+            .matcher(Files.readString(ROOT.resolve("CHANGELOG.md")))
+            .results()
+            .toList()
+            .getLast()
+            .group(1);
     Path tar = dir.resolve("src.tar");
-    exec("git", "archive", "--output", tar, commit.group(1) + ":clients/java/src/main/java");
+    exec("git", "archive", "--output", tar, commit + ":clients/java/src/main/java");
     exec("tar", "-xf", tar, "-C", dir);
     String[] arguments = {
       "-proc:none",
