@@ -47,3 +47,20 @@ func TestCheckConfigRefusesAScopeThatReplacesAnother(t *testing.T) {
 		require.Regexp(t, want, out.String())
 	}
 }
+
+func TestALeftoverUpgradeMarksFlagIsAWarningOnlyIfItIsFalse(t *testing.T) {
+	check := func(flag string) (string, error) {
+		var out strings.Builder
+		root := newRoot()
+		root.SetOut(&out)
+		root.SetErr(&out)
+		root.SetArgs(strings.Fields("gateway --check-config --upstream http://127.0.0.1:3000 --pass " + flag))
+		err := root.Execute()
+		return out.String(), err
+	}
+	out, err := check("--upgrade-marks=false")
+	require.NoError(t, err)
+	require.Contains(t, out, "has no effect. Remove it")
+	_, err = check("--upgrade-marks=true")
+	require.ErrorContains(t, err, "Stop those gateways")
+}

@@ -22,11 +22,10 @@ import (
 
 // Gateway is a user's gateway before a service. It passes requests on, and later gets their retries.
 type Gateway struct {
-	Program       string   // the binary hapax
-	Dir           string   // for its configuration and a secret
-	Store         string   // the address of a server, or a URL
-	Listen, Admin string   // free addresses
-	Flags         []string // more of them
+	Program       string // the binary hapax
+	Dir           string // for its configuration and a secret
+	Store         string // the address of a server, or a URL
+	Listen, Admin string // free addresses
 }
 
 const (
@@ -108,7 +107,6 @@ func (g Gateway) serve(ctx context.Context, service http.Handler, use func(gatew
 	defer os.Remove(filled)
 	var log bytes.Buffer
 	cmd := exec.CommandContext(ctx, g.Program, "gateway", "--config", filled, "--store", g.Store, "--listen", g.Listen, "--admin", g.Admin)
-	cmd.Args = append(cmd.Args, g.Flags...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = g.Dir, []string{"SECRET=" + signingSecret, "HEX_SECRET=" + hexSecret, "NEW_SECRET=whsec_bmV3"}, &log, &log
 	if err := cmd.Start(); err != nil {
 		return err

@@ -61,17 +61,12 @@ func (m *memory) Swap(_ context.Context, key string, old, value []byte) (bool, e
 
 func (m *memory) Old() store.Values { return m.old }
 
-func (m *memory) MayHaveRecords(ctx context.Context, prefix string) bool {
-	found, err := m.HasRecords(ctx, prefix)
-	return found || err != nil
-}
-
-func (m *memory) HasRecords(_ context.Context, prefix string) (bool, error) {
+func (m *memory) MayHaveRecords(_ context.Context, prefix string) bool {
 	if other := m.beforeSearch; other != nil {
 		m.beforeSearch = nil
 		other()
 	}
-	return m.records != "" && (prefix == store.AnyPrefix || prefix == m.records), m.searchErr
+	return m.records != "" && (prefix == store.AnyPrefix || prefix == m.records) || m.searchErr != nil
 }
 
 func (*memory) MayHaveUnknown(context.Context, string, time.Time) bool { return false }
