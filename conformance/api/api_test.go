@@ -53,7 +53,7 @@ func TestAPIOnlyGrows(t *testing.T) {
 		}
 	}
 	if t.Failed() {
-		t.Log("Never remove a line that a release had. To add lines, run in conformance: go test ./api -add ../..")
+		t.Log("Remove a line that a release had only with an upgrade step in the changelog. To add lines, run in conformance: go test ./api -add ../..")
 	}
 }
 
