@@ -98,8 +98,7 @@ func (c Codec) pack(dst, records []byte, p *Packer) []byte {
 		return p.pack(dst, records)
 	}
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(records)))
-	//lint:ignore SA1019 our files have S2, and each release must read those of the next
-	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], records))]
+	return dst[:len(dst)+len(s2.EncodeSnappy(dst[len(dst):cap(dst)], records))]
 }
 
 // unpack returns the records in buf, which is empty. It allocates nothing that is larger than buf's capacity.
