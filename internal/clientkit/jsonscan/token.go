@@ -1,7 +1,8 @@
 // Package jsonscan finds the tokens of JSON by their indexes, for fingerprints and for the fields of a request.
 //
-// It accepts exactly the texts that encoding/json accepts, but is several times as fast, because that package calls a
-// function for each byte. It never decodes a value or copies the text, and leaves UTF-8 unchecked.
+// It accepts exactly the texts that encoding/json accepts. It never decodes a value or copies the text, and leaves UTF-8
+// unchecked. It is faster than that package only in long strings: on Go 1.27 and a Xeon, Valid needs about a quarter of
+// the time of json.Valid for a string of 100 KB, and about the same time or a third more for small objects.
 package jsonscan
 
 import (
