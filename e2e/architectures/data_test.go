@@ -1,4 +1,4 @@
-//go:build release && linux && amd64
+//go:build integration && linux && amd64
 
 package architectures
 

@@ -1,4 +1,4 @@
-//go:build release && linux && amd64
+//go:build integration && linux && amd64
 
 // Package architectures runs hapax for amd64 beside hapax for arm64, which qemu emulates. They must give the same
 // replies but for the last bits of sines and the like, open each other's files, and form one cluster.

@@ -11,8 +11,8 @@ import (
 )
 
 // PipInstallOf runs the `pip install` of a page in a new venv, and returns its Python. As for the page's reader, no
-// version is pinned, so the test runs only at its full size, which blocks no release. The venv
-// also gets our library.
+// version is pinned, so the test runs only at its full size, which blocks no release. The venv also gets
+// our library.
 func PipInstallOf(t *testing.T, page string) (python string) {
 	t.Helper()
 	testsize.OnlyLong(t)

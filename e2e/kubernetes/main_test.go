@@ -1,4 +1,4 @@
-// Package kubernetes tests the Helm chart. With the build tag release, it also installs the chart in a real API server.
+// Package kubernetes tests the Helm chart. With the build tag integration, it also installs the chart in a real API server.
 package kubernetes
 
 import (

@@ -1,5 +1,3 @@
-//go:build release
-
 package tools
 
 import (
@@ -8,10 +6,12 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // TestFiguresOfAFollower logs the figures for the manual. They need a quiet machine, and -v.
 func TestFiguresOfAFollower(t *testing.T) {
+	testsize.OnlyLong(t)
 	// The follower notes an upload up to a second after it.
 	t.Run("shortly before an upload", func(t *testing.T) {
 		loseTheDisk(t, func(string) { time.Sleep(8900 * time.Millisecond) })

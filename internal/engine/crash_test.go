@@ -138,6 +138,7 @@ func (w *world) loseNewest() {
 }
 
 func TestEveryCrashPoint(t *testing.T) {
+	testsize.Slow(t)
 	for _, seed := range []uint64{11, 14, onDiskSeeds + 1} { // the second one writes its log directly
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -238,6 +239,7 @@ func crashRecovery(t *testing.T, seed uint64) {
 func TestEveryFailedOperation(t *testing.T) { failEverywhere(t, 13) }
 
 func TestEveryFailedOperationOnDisk(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	failEverywhere(t, onDiskSeeds+1)
 }

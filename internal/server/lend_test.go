@@ -12,6 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 func (l *lab) nothingLent() {
@@ -33,6 +34,7 @@ func (l *lab) dialSlow() *peer {
 // A client that reads slowly gets the value as it was at the GET, even if it is changed
 // or deleted meanwhile. After that its memory is free.
 func TestSlowReaderGetsWhatItAskedFor(t *testing.T) {
+	testsize.Slow(t)
 	reply := fmt.Sprintf("$%d\r\n%s\r\n", len(bigValue), bigValue)
 	for _, c := range []struct{ name, ask, change string }{
 		{"replaced", wire("GET", "k"), wire("SET", "k", "other")},

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // largeResultsOnDisk completes an operation for each key, and returns the results. That of the last key cannot be compressed.
@@ -38,6 +39,7 @@ func completedWith(result string) string {
 // A large record from the disk is sent from a buffer that serves other replays and large requests afterwards. They must
 // not get it while a slow client still has to read from it.
 func TestSlowReaderKeepsItsRecordsFromTheDisk(t *testing.T) {
+	testsize.Slow(t)
 	const resultBytes = 3 << 20 // the sockets cannot take three of these
 	everywhere(t, func(t *testing.T, v variant) {
 		l := serve(t, v, onDisk)

@@ -182,6 +182,7 @@ func TestLoadOfALargeSlotWithoutMemory(t *testing.T) {
 
 // Some prefixes come early in the store's life and late in its checkpoint, above all with hash tags.
 func TestAStoreIsNoLargerAfterALoad(t *testing.T) {
+	testsize.Slow(t)
 	seed, keys := testsize.Seed(t), testsize.Of(20_000, 100_000)
 	shares := map[string]func(prefix, prefixes int) int{
 		"equal":   func(_, prefixes int) int { return keys / prefixes },

@@ -446,6 +446,7 @@ func (m *model) finish(shards int) {
 }
 
 func TestModel(t *testing.T) {
+	testsize.Slow(t)
 	steps := testsize.Of(1500, 8000)
 	for _, shards := range []int{1, 4, 16, 256} {
 		t.Run(fmt.Sprint(shards, " shards"), func(t *testing.T) {

@@ -159,6 +159,7 @@ func (n *seen) count(k *taken, l *memLog) {
 // its last. The result is the store as of the last piece: nothing is missing, duplicate,
 // or from another moment. Later records must apply without an error.
 func TestWalkModel(t *testing.T) {
+	testsize.Slow(t)
 	seeds := testsize.Of(3, 24)
 	var n seen
 	for _, shards := range []int{1, 4, 16} {

@@ -12,6 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -368,6 +369,7 @@ func content(t *testing.T, fsys vfs.FS, name string) []byte {
 // The machine stops after every single change of a repair, and a power cut loses what was
 // not synced. Running the repair again leads to the same store.
 func TestRepairCrashes(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	st := tellShort(t, 3, 24)
 	for _, b := range breakages {

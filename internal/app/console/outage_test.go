@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // plug is a go-redis hook that lets all commands fail while it is pulled.
@@ -52,6 +53,7 @@ func pollOf(page string) string {
 }
 
 func TestTheListFollowsTheStoreThroughAnOutage(t *testing.T) {
+	testsize.Slow(t)
 	v := newVisit(t, Options{})
 	poll := pollOf(v.await("/operations", "No operation is open."))
 	require.NotEmpty(t, poll)
@@ -80,6 +82,7 @@ func TestARefreshThatWaitedForTheStoreEarnsNoRest(t *testing.T) {
 }
 
 func TestASearchIsRepeatedOnlyAfterAnOutage(t *testing.T) {
+	testsize.Slow(t)
 	v := newVisit(t, Options{})
 	v.paid("ann", "order-1", "ann POST /pay order-1", []byte("r"))
 	v.plug.pulled.Store(true)

@@ -14,6 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 type errorReply string
@@ -78,6 +80,7 @@ func TestASentinelClientLeavesALeaderThatIsItsSentinel(t *testing.T) {
 }
 
 func TestAFailoverClusterClientLeavesALeaderThatIsItsSentinel(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	var nodes sentinels
 	options := nodes.options()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -263,6 +264,7 @@ func restart(h *commandtest.Harness, shards int) {
 // and the store is rebuilt from its log. Every reply is compared with the model, and so is
 // DEDUP INFO of every key.
 func TestDedupModel(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	seen := map[string]bool{}
 	for seed := range uint64(30) {

@@ -1,4 +1,4 @@
-//go:build integration && release
+//go:build integration
 
 package sim
 
@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/slotmap"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 func TestRandomManyGroups(t *testing.T) {
+	testsize.OnlyLong(t)
 	happened := map[string]int{}
 	runStorm(t, seedsOr(t, 1)[0], slotmap.MaxGroups, happened)
 	t.Log(happened)

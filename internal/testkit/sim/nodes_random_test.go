@@ -13,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
@@ -455,6 +456,7 @@ func (n *node) prove(want string) {
 // Known bug in RedisRaft #17, #28, #44, NATS #7545: lost data or two leaders, when members changed during partitions and
 // kills.
 func TestRandomNodes(t *testing.T) {
+	testsize.Slow(t)
 	for _, seed := range seedsOr(t, ordinaryNodeSeeds) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			runRandomNodes(newCluster(t, seed, nodesAtFirst, seed%2 == 0))

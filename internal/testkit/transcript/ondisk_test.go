@@ -8,11 +8,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // TestOnDisk runs the scripts with a checkpoint after every step that leaves a record in memory. So each command
 // finds every completed record on disk, and no reply may show it. The second run also cuts the power after each step.
 func TestOnDisk(t *testing.T) {
+	testsize.Slow(t)
 	var reads atomic.Int64
 	t.Run("all", func(t *testing.T) {
 		forEachScript(t, func(t *testing.T, s *Script) {

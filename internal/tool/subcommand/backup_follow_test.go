@@ -9,9 +9,11 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 func TestFollowerWaitsForItsStoreAndCopiesAtItsStop(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	dir, dest, fresh := filepath.Join(t.TempDir(), "data"), t.TempDir(), t.TempDir()
 	follower := begin(t, "", "backup", dir, dest, "--follow")
@@ -60,6 +62,7 @@ func TestToolsHideSecretsOfRemotes(t *testing.T) {
 }
 
 func TestStoppedFollowerSucceedsOnlyWithAllWrites(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	dir, dest := filled(t), t.TempDir()
 	otherBackup, err := vfs.OS().Lock(filepath.Join(dest, datadir.LockName))

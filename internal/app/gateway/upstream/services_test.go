@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // service is a row of the table: how a service behaves, and what its clients must get when it restarts.
@@ -77,6 +79,7 @@ var services = []service{
 }
 
 func TestEachServiceRestartsUnderLoad(t *testing.T) {
+	testsize.Slow(t)
 	for _, s := range services {
 		s.clients, s.gap = cmp.Or(s.clients, 4), cmp.Or(s.gap, 100*ms)
 		t.Run(s.name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // at returns a route with an inbox for each path. Settings may follow the path.
@@ -30,6 +31,7 @@ func (g *gateway) caller(path string) string {
 }
 
 func TestAURLKeepsItsIDsThroughAllChangesOfTheRoutes(t *testing.T) {
+	testsize.Slow(t)
 	layouts := [][]string{
 		at("/"), at("/h"), at("/h/a", "/h/b"), at("/h", "/h/a"), at("'/h/{tenant}'"), at("'/{x}/a'"), at("/h, host: a"), at("/h/a/live", "/x"),
 	}

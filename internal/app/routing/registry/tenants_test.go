@@ -1,5 +1,3 @@
-//go:build release
-
 package registry
 
 import (
@@ -8,10 +6,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // TestMeasureManyRoutes logs how long the registry takes for changes of 500 routes.
 func TestMeasureManyRoutes(t *testing.T) {
+	testsize.OnlyLong(t)
 	for _, service := range []string{"service: shop, ", ""} {
 		m := newMemory()
 		tenants := func(first int, host string) (routes []string) {

@@ -1,4 +1,4 @@
-//go:build release
+//go:build integration
 
 package deploy
 
@@ -10,7 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/e2e/harness"
 )
 
-// These cases run each night, because each one starts rclone many times.
+// These cases are slow, because each one starts rclone many times.
 
 // Nobody has read the page before the restart.
 func TestRescueAGatewayThatHasStopped(t *testing.T) {

@@ -1,4 +1,4 @@
-//go:build release
+//go:build integration
 
 package gateway
 
@@ -21,6 +21,7 @@ import (
 // A loaded gateway is paused at random. The keys that the service has not seen are released, and retried elsewhere. No
 // check covers the instant before a write. But with one processor, only one request can be in it at each pause.
 func TestGatewayPausedAtRandom(t *testing.T) {
+	testsize.OnlyLong(t)
 	t.Parallel()
 	onHapaxAndPostgres(t, func(t *testing.T, store pauseStore) {
 		random := rand.New(rand.NewPCG(testsize.Seed(t), 0))
