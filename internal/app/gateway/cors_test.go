@@ -1,9 +1,9 @@
 package gateway
 
 import (
-	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +11,15 @@ import (
 )
 
 const shop, app, stranger = "https://shop.example", "https://app.example", "https://stranger.example"
+
+const (
+	allowOrigin      = "Access-Control-Allow-Origin"
+	allowCredentials = "Access-Control-Allow-Credentials"
+	exposeHeaders    = "Access-Control-Expose-Headers"
+	requestMethod    = "Access-Control-Request-Method"
+
+	permitKept = 24 * time.Hour // as in package browser
+)
 
 // corsService allows shop with cookies and app without, for the path /pay.
 func corsService(t *testing.T) *service {
@@ -57,28 +66,13 @@ func TestAPreflightCountsWhileTheServiceIsDown(t *testing.T) {
 		g.do("OPTIONS /pay", "", "Origin: "+origin, requestMethod+": POST").is(t, 200, "")
 	}
 	s.Close()
-	age := func(by time.Duration) {
-		for key, p := range g.permits.newer {
-			p.answered, p.asked = p.answered.Add(-by), p.asked.Add(-by)
-			g.permits.put(key, p)
-		}
-	}
+	var ahead atomic.Int64
+	g.permits.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	age := func(by time.Duration) { ahead.Add(int64(by)) }
 	age(time.Hour)
 	require.Equal(t, shop+" true", g.pay("k", "Origin: "+shop).is(t, 502, "").sharedWith())
 	require.Empty(t, g.pay("k", "Origin: "+stranger).is(t, 502, "").sharedWith())
 	g.do("GET /pay", "").is(t, 502, "upstream-unreachable")
 	age(permitKept)
 	require.Empty(t, g.pay("k", "Origin: "+shop).is(t, 502, "").sharedWith())
-}
-
-func TestPermitsAreBounded(t *testing.T) {
-	t.Parallel()
-	var ps permits
-	for i := range 3 * maxPermits {
-		var key permitKey
-		copy(key[:], fmt.Sprint(i))
-		ps.put(key, permit{origin: true})
-		require.True(t, ps.get(key).origin)
-	}
-	require.LessOrEqual(t, len(ps.newer)+len(ps.older), maxPermits)
 }

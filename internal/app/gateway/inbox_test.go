@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
@@ -324,7 +325,7 @@ func TestTheAlertsSeeRefusalsAndSettingsThatMatchNothing(t *testing.T) {
 	g.accepts("a")
 	g.logged(`level=WARN msg="A setting has found no value.*order-by: body:\$.data.customer`)
 	metrics := g.scrape()
-	require.Contains(t, metrics, `hapax_gateway_inbox_refused_total{reason="`+problemForged.Name+`",route="/"} 20`)
+	require.Contains(t, metrics, `hapax_gateway_inbox_refused_total{reason="`+failure.Forged.Name+`",route="/"} 20`)
 	require.Contains(t, metrics, `hapax_gateway_inbox_unmatched_setting{route="/",setting="order-by: body:$.data.customer"} 1`)
 }
 

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
+	"github.com/hapaxkv/hapax/internal/app/gateway/spans"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/routing"
 )
@@ -25,19 +27,19 @@ func (x *exchange) intake() error {
 	defer rt.inbox.Wake() // after an error too: the store may have the event
 	e := x.eventToStore()
 	x.g.noteLookups(rt, e.Order, e.Type)
-	x.g.tracer.addToEvent(x.request, e)
+	x.g.tracer.AddToEvent(x.request, e)
 	rt.inbox.NoteSize(len(e.Body))
-	_, span := x.g.tracer.beginStoreCall(x.request.Context(), "add")
+	_, span := x.g.tracer.BeginStoreCall(x.request.Context(), "add")
 	known, err := x.add(ctx, e)
-	if endSpan(span, err) == nil && known != "" {
-		linkToFirstEvent(x.request, func() (inbox.Entry, *inbox.Event, error) { return x.g.inboxes.Get(ctx, rt.InboxName(), e.ID) })
+	if spans.EndStoreCall(span, err) == nil && known != "" {
+		spans.LinkToFirstEvent(x.request, func() (inbox.Entry, *inbox.Event, error) { return x.g.inboxes.Get(ctx, rt.InboxName(), e.ID) })
 		err = x.takeDuplicate(ctx, e, known)
 	}
 	switch {
-	case errors.Is(err, &problemEndpoint):
-		return &failure{problemEndpoint, "conflict", err}
+	case errors.Is(err, &failure.Endpoint):
+		return failure.New(failure.Endpoint, "conflict", err)
 	case err != nil:
-		return &failure{problemNoStore, "unavailable", err}
+		return failure.New(failure.NoStore, "unavailable", err)
 	case known != "":
 		x.outcome = "duplicate"
 		return x.replay(acknowledgement(x.event.Ack))
@@ -95,7 +97,7 @@ func (x *exchange) takeDuplicate(ctx context.Context, e *inbox.Event, known inbo
 		case err != nil:
 			return err
 		case first != nil && (first.Target != e.Target || siteOf(&http.Request{Host: first.Host}) != siteOf(x.request)):
-			return &problemEndpoint
+			return &failure.Endpoint
 		}
 	}
 	if known != inbox.Dead {

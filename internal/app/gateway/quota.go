@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -140,9 +141,9 @@ func (q *quota) refill(ctx context.Context, a *allowance) error {
 	case err != nil:
 		return err
 	case !got.Allowed:
-		p := problemQuota
+		p := failure.Quota
 		p.RetryAfter = got.RetryAfter
-		return refusal(p, nil)
+		return failure.Refusal(p, nil)
 	}
 	a.left.Add(keys - 1)
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
@@ -62,7 +63,7 @@ func (q *quota) chargeNewKey(ctx context.Context) (paid prepayment, err error) {
 
 func TestWhatARefillOfAQuotaAsksTheStore(t *testing.T) {
 	t.Parallel()
-	tooMany := problemQuota
+	tooMany := failure.Quota
 	tooMany.RetryAfter = time.Minute
 	for name, c := range map[string]struct {
 		keys      int
@@ -73,8 +74,8 @@ func TestWhatARefillOfAQuotaAsksTheStore(t *testing.T) {
 	}{
 		"a hundredth":            {1000, limitStore{leftKeys: 1000}, nil, []int64{10}, 9},
 		"the rest":               {1000, limitStore{leftKeys: 3}, nil, []int64{10, 3}, 2},
-		"nothing is left":        {1000, limitStore{}, refusal(tooMany, nil), []int64{10, 1}, 0},
-		"nor of a small quota":   {99, limitStore{}, refusal(tooMany, nil), []int64{1}, 0},
+		"nothing is left":        {1000, limitStore{}, failure.Refusal(tooMany, nil), []int64{10, 1}, 0},
+		"nor of a small quota":   {99, limitStore{}, failure.Refusal(tooMany, nil), []int64{1}, 0},
 		"the store fails":        {1000, limitStore{leftKeys: 1000, failAt: 1}, errLimitLost, []int64{10}, 0},
 		"it fails for that rest": {1000, limitStore{leftKeys: 3, failAt: 2}, errLimitLost, []int64{10, 3}, 0},
 	} {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/spans"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -23,12 +24,12 @@ type records struct {
 // call counts as much as the largest response of the route. A new route assumes max-response.
 func (s records) read(ctx context.Context, name, key string, call func(context.Context) (operation.Record, error)) (got operation.Record, err error) {
 	const readsToLearn, copies = 48, 2
-	ctx, span := s.g.tracer.beginStoreCall(ctx, name)
+	ctx, span := s.g.tracer.BeginStoreCall(ctx, name)
 	defer func() {
 		if span.IsRecording() && err == nil {
 			span.SetAttributes(attribute.String("hapax.record.state", string(got.Kind)))
 		}
-		endSpan(span, err)
+		spans.EndStoreCall(span, err)
 	}()
 	bytes := s.rt.largestResult.Bytes()
 	if s.rt.reads.Load() < readsToLearn {
@@ -79,25 +80,25 @@ func (s records) Look(ctx context.Context, q *operation.Request, a operation.Att
 
 // Renew implements operation.Store.
 func (s records) Renew(ctx context.Context, q *operation.Request, own operation.Record, lease time.Duration) error {
-	ctx, span := s.g.tracer.beginStoreCall(ctx, "renew")
-	return endSpan(span, s.Store.Renew(ctx, q, own, lease))
+	ctx, span := s.g.tracer.BeginStoreCall(ctx, "renew")
+	return spans.EndStoreCall(span, s.Store.Renew(ctx, q, own, lease))
 }
 
 // Complete implements operation.Store.
 func (s records) Complete(ctx context.Context, q *operation.Request, own operation.Record, result []byte) error {
 	s.rt.largestResult.Note(len(result))
-	ctx, span := s.g.tracer.beginStoreCall(ctx, "complete")
-	return endSpan(span, s.Store.Complete(ctx, q, own, result))
+	ctx, span := s.g.tracer.BeginStoreCall(ctx, "complete")
+	return spans.EndStoreCall(span, s.Store.Complete(ctx, q, own, result))
 }
 
 // Release implements operation.Store.
 func (s records) Release(ctx context.Context, q *operation.Request, own operation.Record) error {
-	ctx, span := s.g.tracer.beginStoreCall(ctx, "release")
-	return endSpan(span, s.Store.Release(ctx, q, own))
+	ctx, span := s.g.tracer.BeginStoreCall(ctx, "release")
+	return spans.EndStoreCall(span, s.Store.Release(ctx, q, own))
 }
 
 // Resolve implements operation.Store.
 func (s records) Resolve(ctx context.Context, q *operation.Request, seen operation.Record, v operation.Verdict) error {
-	ctx, span := s.g.tracer.beginStoreCall(ctx, "resolve")
-	return endSpan(span, s.Store.Resolve(ctx, q, seen, v))
+	ctx, span := s.g.tracer.BeginStoreCall(ctx, "resolve")
+	return spans.EndStoreCall(span, s.Store.Resolve(ctx, q, seen, v))
 }

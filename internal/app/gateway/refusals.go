@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inbox/intakelog"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -19,7 +20,7 @@ const intakeLogTimeout = inbox.UnattendedAfter / 4
 
 // beginInbox creates the series that alerts use with 0, so that Prometheus sees their first increase.
 func (m *metrics) beginInbox(rt *route) {
-	for _, p := range []httpop.Problem{problemForged, problemForeign, problemNoAuth, problemNoID, problemNoStore, problemBusy} {
+	for _, p := range []httpop.Problem{failure.Forged, failure.Foreign, failure.NoAuth, failure.NoID, failure.NoStore, failure.Busy} {
 		m.refusedWebhooks.WithLabelValues(rt.InboxName(), p.Name)
 	}
 	for _, outcome := range []inbox.Outcome{inbox.Accepted, inbox.Failed, inbox.Blocked} {
@@ -37,16 +38,16 @@ func (g *Gateway) intakeLog(rt *route) *intakelog.Writer {
 }
 
 // noteRefusal counts a request that an inbox has not taken. Errors of the service are no refusals. rt may be nil.
-func (g *Gateway) noteRefusal(rt *route, path string, e *webhook.Event, f *failure) {
-	if rt == nil || !rt.Inbox.On || f.outcome != "refused" && (e.Key == "" || e.Synchronous) {
+func (g *Gateway) noteRefusal(rt *route, path string, e *webhook.Event, f *failure.Error) {
+	if rt == nil || !rt.Inbox.On || f.Outcome != "refused" && (e.Key == "" || e.Synchronous) {
 		return
 	}
-	reason := f.problem.Title
-	if f.reason != nil && !errors.Is(f.reason, &f.problem) {
-		reason = withoutQuotes(f.reason.Error())
+	reason := f.Problem.Title
+	if f.Reason != nil && !errors.Is(f.Reason, &f.Problem) {
+		reason = withoutQuotes(f.Reason.Error())
 	}
-	g.metrics.refusedWebhooks.WithLabelValues(rt.InboxName(), f.problem.Name).Inc()
-	g.intakeLog(rt).Refuse(f.problem.Status, f.problem.Name, reason, path)
+	g.metrics.refusedWebhooks.WithLabelValues(rt.InboxName(), f.Problem.Name).Inc()
+	g.intakeLog(rt).Refuse(f.Problem.Status, f.Problem.Name, reason, path)
 }
 
 func orderBySetting(place webhook.Source) string   { return "order-by: " + place.String() }

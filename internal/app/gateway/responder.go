@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
@@ -131,10 +132,10 @@ func (w *responder) AnswerLate() {
 	case !w.state.CompareAndSwap(stateWaiting, stateLate):
 	case w.request.ProtoMajor == 1:
 		w.Header().Set("Connection", "close") // a next request on this connection would have to wait
-		w.asker.render(problemLate)
+		w.asker.render(failure.Late)
 		_ = w.FlushError()
 	default:
-		w.asker.render(problemLate) // no flush: gRPC needs the headers to end the stream
+		w.asker.render(failure.Late) // no flush: gRPC needs the headers to end the stream
 		w.ended <- nil
 	}
 }

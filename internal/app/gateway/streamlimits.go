@@ -6,6 +6,7 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -19,9 +20,9 @@ const (
 )
 
 var (
-	errFilesNearlyFull = refusal(problemBusy, errors.New("the temporary files have nearly reached their limit, or the share of this caller or route. Raise max-buffer-memory"))
-	errDiskNearlyFull  = refusal(problemBusy, errors.New("the disk of the temporary files is nearly full. Set TMPDIR to a directory with more free space"))
-	errNoDescriptors   = refusal(problemBusy, errors.New("the limit of open files allows no further stream, or none of this caller or route. Raise ulimit -n"))
+	errFilesNearlyFull = failure.Refusal(failure.Busy, errors.New("the temporary files have nearly reached their limit, or the share of this caller or route. Raise max-buffer-memory"))
+	errDiskNearlyFull  = failure.Refusal(failure.Busy, errors.New("the disk of the temporary files is nearly full. Set TMPDIR to a directory with more free space"))
+	errNoDescriptors   = failure.Refusal(failure.Busy, errors.New("the limit of open files allows no further stream, or none of this caller or route. Raise ulimit -n"))
 )
 
 // admitStream lets the claim refuse a new key if the gateway cannot take another stream. A known key goes on, because

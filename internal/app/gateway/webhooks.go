@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -21,10 +22,10 @@ func (x *exchange) checkEndpoint() error {
 	r := x.request
 	if !slices.Contains(rt.Webhook.Methods, r.Method) && !rt.isChallenge(r) {
 		x.response.Header().Set("Allow", strings.Join(slices.Concat(rt.Webhook.Methods, rt.ChallengeMethods), ", "))
-		return refusal(problemMethod, errors.New("no webhook has this method. If the sender checks the URL with it, set challenge-methods"))
+		return failure.Refusal(failure.Method, errors.New("no webhook has this method. If the sender checks the URL with it, set challenge-methods"))
 	}
 	if _, ok := routing.Loose(r.URL.EscapedPath()); !ok {
-		return refusal(problemPath, nil)
+		return failure.Refusal(failure.Path, nil)
 	}
 	return nil
 }
@@ -51,16 +52,16 @@ func (x *exchange) verify() (err error) {
 		x.response.WriteHeader(http.StatusOK)
 		return errAnswered
 	case errors.Is(err, webhook.ErrNoID):
-		return refusal(problemNoID, err)
+		return failure.Refusal(failure.NoID, err)
 	case errors.Is(err, webhook.ErrNoKey): // after a 401, some senders never retry
-		return refusal(problemNoAuth, err)
+		return failure.Refusal(failure.NoAuth, err)
 	case errors.Is(err, webhook.ErrOtherAccount): // after a 200, a wrong audience would lose each event in silence
-		return refusal(problemForeign, err)
+		return failure.Refusal(failure.Foreign, err)
 	case err != nil:
 		if challenge := rt.Webhook.Challenge(); challenge != "" {
 			x.response.Header().Set("WWW-Authenticate", challenge)
 		}
-		return refusal(problemForged, err)
+		return failure.Refusal(failure.Forged, err)
 	case x.event.Key == "":
 		rt.plain.ServeHTTP(&x.response, x.requestWithBody())
 		return cmp.Or(x.failed, errAnswered)
@@ -73,10 +74,10 @@ func (x *exchange) verify() (err error) {
 // event would be lost if its other delivery then failed. Senders with an HMAC keep the 409 that they have always got.
 func (x *exchange) runEvent() error {
 	err := x.run()
-	f, failed := errors.AsType[*failure](err)
-	if failed && x.event.Kind != webhook.KindHMAC && (f.problem.Name == httpop.InProgress.Name || f.problem.Name == httpop.OutcomeUnknown.Name) {
-		f.problem.Status = http.StatusServiceUnavailable
-		f.problem = retry(f.problem)
+	f, failed := errors.AsType[*failure.Error](err)
+	if failed && x.event.Kind != webhook.KindHMAC && (f.Problem.Name == httpop.InProgress.Name || f.Problem.Name == httpop.OutcomeUnknown.Name) {
+		f.Problem.Status = http.StatusServiceUnavailable
+		f.Problem = failure.Retryable(f.Problem)
 	}
 	return err
 }
@@ -100,13 +101,13 @@ func (x *exchange) answerDuplicate(s *stored.Response) error {
 	if x.route.IDScope == routing.PerRoute {
 		switch accepted, err := x.claim.Look(x.claim.ID); {
 		case err != nil:
-			return &failure{problemNoStore, "unavailable", err}
+			return failure.New(failure.NoStore, "unavailable", err)
 		case !x.route.attempts.IsLabelOf(accepted.Label, x.request, &x.event):
-			return &failure{problemEndpoint, "conflict", &problemEndpoint}
+			return failure.New(failure.Endpoint, "conflict", &failure.Endpoint)
 		}
 	}
 	if x.event.Replay && s.Reason == stored.Forgotten { // the sender would take an acknowledgement for the erased answer
-		return &failure{httpop.Unreplayed(s), "unreplayable", nil}
+		return failure.New(httpop.Unreplayed(s), "unreplayable", nil)
 	}
 	if !x.event.Replay || s.Reason != 0 {
 		s = acknowledgement(x.event.Ack)

@@ -1,4 +1,8 @@
-package gateway
+// Package browser knows what a browser needs to show an answer that the gateway has written: a page, or CORS headers.
+//
+// It allows an origin only what the service has allowed it, and remembers a bounded number of such answers. It assumes
+// that the gateway has set a request's X-Forwarded headers. It never sends a request or a response itself.
+package browser
 
 import (
 	"net/http"
@@ -8,8 +12,8 @@ import (
 // Browsers describe a request in the Sec-Fetch headers, which no script can set. They send them only to https and to
 // localhost, and Safari only since 16.4. Without them, the functions below rely on what browsers have always sent.
 
-// isNavigation reports whether a browser shows the response as a page, as it does for a form or a link.
-func isNavigation(h http.Header) bool {
+// IsNavigation reports whether a browser shows the response as a page, as it does for a form or a link.
+func IsNavigation(h http.Header) bool {
 	// Firefox sends same-origin for a navigation that a service worker passes on. A script can choose that mode too.
 	if mode := h.Get("Sec-Fetch-Mode"); mode != "" && mode != "same-origin" {
 		return mode == "navigate"
@@ -19,9 +23,8 @@ func isNavigation(h http.Header) bool {
 }
 
 // needsCORS reports whether a browser may check the CORS headers of the response. When in doubt, it says yes.
-// cleanHeader has set the X-Forwarded headers.
 func needsCORS(h http.Header) bool {
-	if isNavigation(h) || h.Get("Sec-Fetch-Mode") == "no-cors" {
+	if IsNavigation(h) || h.Get("Sec-Fetch-Mode") == "no-cors" {
 		return false
 	}
 	if site := h.Get("Sec-Fetch-Site"); site != "" {

@@ -1,4 +1,8 @@
-package gateway
+// Package spans describes the gateway's requests, deliveries and calls as spans of OpenTelemetry.
+//
+// A span never has a query, a body, a caller, a key or the text of an error, because these can hold secrets. The package
+// assumes that somebody else exports the spans: package tracing does, and only the binary links its exporters.
+package spans
 
 import (
 	"cmp"
@@ -19,6 +23,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -26,42 +31,40 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// A span has no query, no body, no caller, no key and no text of an error, because these can hold secrets.
-
 const tracerName = "github.com/hapaxkv/hapax/gateway"
 
-// Traces says how a gateway traces.
-type Traces struct {
+// Options says how a gateway traces.
+type Options struct {
 	Provider   trace.TracerProvider
 	Propagator propagation.TextMapPropagator
 	Methods    []string // that may name a span, so that clients cannot invent names. Nil for the standard ones
 	Store      store.Location
 }
 
-var standardMethods = strings.Split(usualMethods+", TRACE, CONNECT, QUERY", ", ")
+var standardMethods = strings.Fields("GET HEAD POST PUT PATCH DELETE OPTIONS TRACE CONNECT QUERY")
 
-// tracer starts spans as the semantic conventions of OpenTelemetry describe them. The zero value starts none.
-type tracer struct {
-	trace.Tracer
-	Traces
+// Tracer starts spans as the semantic conventions of OpenTelemetry describe them. The zero value starts none.
+type Tracer struct {
+	starter trace.Tracer
+	options Options
 	ofStore []attribute.KeyValue
 }
 
-// Trace turns on traces. Call it before the gateway serves.
-func (g *Gateway) Trace(t Traces) {
-	if t.Methods == nil {
-		t.Methods = standardMethods
+// NewTracer returns a tracer that starts spans.
+func NewTracer(o Options) Tracer {
+	if o.Methods == nil {
+		o.Methods = standardMethods
 	}
-	ofStore := append(serverAt(t.Store.Host, t.Store.Port), semconv.DBSystemNameKey.String(t.Store.System), semconv.DBNamespace(t.Store.Database))
-	g.tracer = tracer{t.Provider.Tracer(tracerName, trace.WithSchemaURL(semconv.SchemaURL)), t, slices.Clip(ofStore)}
+	ofStore := append(serverAt(o.Store.Host, o.Store.Port), semconv.DBSystemNameKey.String(o.Store.System), semconv.DBNamespace(o.Store.Database))
+	return Tracer{o.Provider.Tracer(tracerName, trace.WithSchemaURL(semconv.SchemaURL)), o, slices.Clip(ofStore)}
 }
 
 // noSpan does nothing.
 var noSpan = trace.SpanFromContext(context.Background())
 
-// beginRequest returns the context of r, with the span of the request.
-func (t *tracer) beginRequest(r *http.Request, trustForwarded bool) context.Context {
-	if t.Tracer == nil {
+// BeginRequest returns the context of r, with the span of the request.
+func (t *Tracer) BeginRequest(r *http.Request, trustForwarded bool) context.Context {
+	if t.starter == nil {
 		return r.Context()
 	}
 	name, about := t.methodOf(r)
@@ -81,15 +84,15 @@ func (t *tracer) beginRequest(r *http.Request, trustForwarded bool) context.Cont
 	if agent := r.UserAgent(); agent != "" {
 		about = append(about, semconv.UserAgentOriginal(spanText(agent)))
 	}
-	ctx, _ := t.Start(t.Propagator.Extract(r.Context(), traceHeaders(r.Header)), name, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(about...))
+	ctx, _ := t.starter.Start(t.options.Propagator.Extract(r.Context(), traceHeaders(r.Header)), name, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(about...))
 	return caller.WithObserver(ctx, func(r *http.Request) func(*http.Response) { // of an auth service or an issuer
-		return t.beginCall(r, upstream.Service{URL: r.URL})
+		return t.BeginCall(r, upstream.Service{URL: r.URL})
 	})
 }
 
 // methodOf returns the name of a span, and the attributes of the method.
-func (t *tracer) methodOf(r *http.Request) (name string, _ []attribute.KeyValue) {
-	if slices.Contains(t.Methods, r.Method) {
+func (t *Tracer) methodOf(r *http.Request) (name string, _ []attribute.KeyValue) {
+	if slices.Contains(t.options.Methods, r.Method) {
 		return r.Method, []attribute.KeyValue{semconv.HTTPRequestMethodKey.String(r.Method)}
 	}
 	return "HTTP", []attribute.KeyValue{semconv.HTTPRequestMethodOther, semconv.HTTPRequestMethodOriginal(spanText(r.Method))}
@@ -132,9 +135,9 @@ func protocolVersion(major, minor int) attribute.KeyValue {
 	return semconv.NetworkProtocolVersion("1." + strconv.Itoa(minor))
 }
 
-// endRequest ends the span of beginRequest. A 4xx is never an error of a server's span, not even for an unknown outcome.
+// EndRequest ends the span of BeginRequest. A 4xx is never an error of a server's span, not even for an unknown outcome.
 // template is the path of the route, or "". If the path that the client has sent has a key, template replaces it.
-func (t *tracer) endRequest(r *http.Request, template string, keyInPath bool, status int, outcome, operationID string) {
+func (t *Tracer) EndRequest(r *http.Request, template string, keyInPath bool, status int, outcome, operationID string) {
 	span := trace.SpanFromContext(r.Context())
 	if !span.IsRecording() {
 		return
@@ -147,7 +150,7 @@ func (t *tracer) endRequest(r *http.Request, template string, keyInPath bool, st
 		span.SetAttributes(semconv.HTTPRoute(template))
 	}
 	describe(span, outcome, operationID)
-	if _, alarms := alarming[outcome]; alarms && status < http.StatusBadRequest || outcome == "left" {
+	if _, alarms := failure.Alarming[outcome]; alarms && status < http.StatusBadRequest || outcome == "left" {
 		markFailed(span, outcome)
 	}
 	endHTTP(span, status, http.StatusInternalServerError)
@@ -159,21 +162,21 @@ func describe(span trace.Span, outcome, operationID string) {
 	}
 }
 
-// beginDelivery starts a trace of its own, because a delivery can come days after its event.
-func (t *tracer) beginDelivery(inboxName string, d inbox.Delivery, c *httpop.Claim) (end func(attempt.Kind, inbox.Outcome)) {
-	if t.Tracer == nil {
+// BeginDelivery starts a trace of its own, because a delivery can come days after its event.
+func (t *Tracer) BeginDelivery(inboxName string, d inbox.Delivery, c *httpop.Claim) (end func(attempt.Kind, inbox.Outcome)) {
+	if t.starter == nil {
 		return func(attempt.Kind, inbox.Outcome) {}
 	}
-	ctx, span := t.Start(c.Request.Context(), "process "+inboxName, trace.WithSpanKind(trace.SpanKindConsumer),
+	ctx, span := t.starter.Start(c.Request.Context(), "process "+inboxName, trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithLinks(linkTo(d.Event)), trace.WithAttributes(
 			attribute.String("messaging.system", "hapax"), attribute.String("messaging.operation.name", "process"),
 			attribute.String("messaging.operation.type", "process"), attribute.String("messaging.destination.name", inboxName),
 			attribute.String("messaging.message.id", d.ID), attribute.Int("hapax.delivery.attempt", d.Progress.Count+1)))
 	c.Request = c.Request.WithContext(ctx)
-	addTraceToLabel(c)
+	AddToLabel(c)
 	return func(kind attempt.Kind, o inbox.Outcome) {
 		if kind == attempt.Replayed {
-			linkToFirstRequest(c)
+			LinkToFirstRequest(c)
 		}
 		describe(span, string(o), c.ID)
 		if o != inbox.Accepted && o != inbox.Duplicate {
@@ -183,9 +186,9 @@ func (t *tracer) beginDelivery(inboxName string, d inbox.Delivery, c *httpop.Cla
 	}
 }
 
-// beginCall starts the span of a request to another service, and names it in r as the parent. end takes nil if there was no response.
-func (t *tracer) beginCall(r *http.Request, to upstream.Service) (end func(*http.Response)) {
-	if t.Tracer == nil {
+// BeginCall starts the span of a request to another service, and names it in r as the parent. end takes nil if there was no response.
+func (t *Tracer) BeginCall(r *http.Request, to upstream.Service) (end func(*http.Response)) {
+	if t.starter == nil {
 		return func(*http.Response) {}
 	}
 	name, about := t.methodOf(r)
@@ -195,8 +198,8 @@ func (t *tracer) beginCall(r *http.Request, to upstream.Service) (end func(*http
 	} else {
 		about = append(about, semconv.ServerAddress(to.Socket), semconv.NetworkTransportUnix)
 	}
-	ctx, span := t.Start(r.Context(), name, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(about...))
-	inject(ctx, t.Propagator, r.Header)
+	ctx, span := t.starter.Start(r.Context(), name, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(about...))
+	inject(ctx, t.options.Propagator, r.Header)
 	return func(res *http.Response) {
 		if res == nil {
 			markFailed(span, "no-response")
@@ -210,8 +213,8 @@ func (t *tracer) beginCall(r *http.Request, to upstream.Service) (end func(*http
 
 var usualPorts = map[string]int{"http": 80, "https": 443}
 
-// traceBody lets the span of r fail if the body of its response, which passes, breaks off.
-func traceBody(r *http.Request, res *http.Response) {
+// TraceBody lets the span of r fail if the body of its response, which passes, breaks off.
+func TraceBody(r *http.Request, res *http.Response) {
 	if span := trace.SpanFromContext(r.Context()); span.IsRecording() && res.StatusCode >= http.StatusOK { // the body of a 101 is a connection
 		res.Body = tracedBody{res.Body, span}
 	}
@@ -244,20 +247,20 @@ func markFailed(span trace.Span, errorType string) {
 	span.SetStatus(codes.Error, "")
 }
 
-// beginStoreCall starts a span only within that of a request or a delivery, so work in the background makes none.
-func (t *tracer) beginStoreCall(ctx context.Context, call string) (context.Context, trace.Span) {
-	if t.Tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
+// BeginStoreCall starts a span only within that of a request or a delivery, so work in the background makes none.
+func (t *Tracer) BeginStoreCall(ctx context.Context, call string) (context.Context, trace.Span) {
+	if t.starter == nil || !trace.SpanFromContext(ctx).IsRecording() {
 		return ctx, noSpan
 	}
 	name := call
-	if t.Store.System == store.PostgreSQL { // the number of a server's database would only confuse, as with Redis
-		name += " " + t.Store.Database
+	if t.options.Store.System == store.PostgreSQL { // the number of a server's database would only confuse, as with Redis
+		name += " " + t.options.Store.Database
 	}
-	return t.Start(ctx, name, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(append(t.ofStore, semconv.DBOperationName(call))...))
+	return t.starter.Start(ctx, name, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(append(t.ofStore, semconv.DBOperationName(call))...))
 }
 
-// endSpan ends the span of a call to the store, and returns err. The type of an error is the store's own code, if it has answered.
-func endSpan(span trace.Span, err error) error {
+// EndStoreCall ends the span of a call to the store, and returns err. The type of an error is the store's own code, if it has answered.
+func EndStoreCall(span trace.Span, err error) error {
 	if err != nil && span.IsRecording() {
 		code := store.ErrorCode(err)
 		if markFailed(span, cmp.Or(code, string(operation.KindOf(err)))); code != "" {
@@ -268,9 +271,9 @@ func endSpan(span trace.Span, err error) error {
 	return err
 }
 
-// addTraceToLabel never displaces a part of the label, because operators search by it. So in strict mode, a replay
+// AddToLabel never displaces a part of the label, because operators search by it. So in strict mode, a replay
 // has no link to its first request if the label exceeds 39 bytes.
-func addTraceToLabel(c *httpop.Claim) {
+func AddToLabel(c *httpop.Claim) {
 	id := trace.SpanContextFromContext(c.Request.Context())
 	if !id.IsSampled() {
 		return
@@ -284,8 +287,8 @@ func addTraceToLabel(c *httpop.Claim) {
 	}
 }
 
-// linkToFirstRequest needs one more call, because the reply to a claim has no label.
-func linkToFirstRequest(c *httpop.Claim) {
+// LinkToFirstRequest needs one more call, because the reply to a claim has no label.
+func LinkToFirstRequest(c *httpop.Claim) {
 	span := trace.SpanFromContext(c.Request.Context())
 	if !span.IsRecording() {
 		return
@@ -296,15 +299,15 @@ func linkToFirstRequest(c *httpop.Claim) {
 	}
 }
 
-// addToEvent lets the stored event name the span of its request.
-func (t *tracer) addToEvent(r *http.Request, e *inbox.Event) {
-	if t.Tracer != nil {
+// AddToEvent lets the stored event name the span of its request.
+func (t *Tracer) AddToEvent(r *http.Request, e *inbox.Event) {
+	if t.starter != nil {
 		inject(r.Context(), propagation.TraceContext{}, e.Header)
 	}
 }
 
-// linkToFirstEvent is linkToFirstRequest for a duplicate in the inbox.
-func linkToFirstEvent(r *http.Request, get func() (inbox.Entry, *inbox.Event, error)) {
+// LinkToFirstEvent is LinkToFirstRequest for a duplicate in the inbox.
+func LinkToFirstEvent(r *http.Request, get func() (inbox.Entry, *inbox.Event, error)) {
 	if span := trace.SpanFromContext(r.Context()); span.IsRecording() {
 		if _, first, _ := get(); first != nil {
 			span.AddLink(linkTo(first))

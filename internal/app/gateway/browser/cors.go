@@ -1,10 +1,8 @@
-package gateway
+package browser
 
 import (
-	"context"
 	"crypto/sha256"
 	"net/http"
-	"net/http/httputil"
 	"slices"
 	"strings"
 	"sync"
@@ -15,20 +13,21 @@ import (
 // writes neither the gateway's errors nor a replay. So for these the gateway repeats what the service says
 // in its answer to a preflight. It has no policy of its own.
 
+// RequestMethod is the header in which a preflight names the method that it asks about.
+const RequestMethod = "Access-Control-Request-Method"
+
 const (
 	allowOrigin      = "Access-Control-Allow-Origin"
 	allowCredentials = "Access-Control-Allow-Credentials"
 	exposeHeaders    = "Access-Control-Expose-Headers"
-	requestMethod    = "Access-Control-Request-Method"
 
 	// ownExposed are the headers that a page needs to understand an error or a replay.
 	ownExposed = "Retry-After, Idempotency-Replayed, Idempotent-Replayed, Stripe-Should-Retry, WWW-Authenticate, Grpc-Status, Grpc-Message"
 
-	preflightTimeout = 2 * time.Second
-	permitFresh      = 5 * time.Second // then the service is asked again
-	permitKept       = 24 * time.Hour  // while the service is down. No browser keeps a preflight for longer
-	maxPermits       = 10_000
-	maxExposedBytes  = 1 << 10
+	permitFresh     = 5 * time.Second // then the service is asked again
+	permitKept      = 24 * time.Hour  // while the service is down. No browser keeps a preflight for longer
+	maxPermits      = 10_000
+	maxExposedBytes = 1 << 10
 )
 
 // permit is what the service allows one origin for one method and URL. The zero value allows nothing.
@@ -45,13 +44,15 @@ func permitKeyOf(r *http.Request, method string) permitKey {
 	return sha256.Sum256([]byte(r.Header.Get("Origin") + "\n" + method + "\n" + r.Host + "\n" + r.URL.EscapedPath()))
 }
 
-// permits has the latest answers to preflights. When it is full, it forgets the older half.
-type permits struct {
+// Permits has the latest answers to preflights. When it is full, it forgets the older half.
+type Permits struct {
+	Now func() time.Time // set it before the first use
+
 	mu           sync.Mutex
 	newer, older map[permitKey]permit
 }
 
-func (ps *permits) get(key permitKey) permit {
+func (ps *Permits) get(key permitKey) permit {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if p, ok := ps.newer[key]; ok {
@@ -60,7 +61,7 @@ func (ps *permits) get(key permitKey) permit {
 	return ps.older[key]
 }
 
-func (ps *permits) put(key permitKey, p permit) {
+func (ps *Permits) put(key permitKey, p permit) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.newer == nil || len(ps.newer) >= maxPermits/2 {
@@ -70,8 +71,8 @@ func (ps *permits) put(key permitKey, p permit) {
 }
 
 // permitIn reads the answer to a preflight as a browser does.
-func permitIn(res *http.Response, origin string) permit {
-	p := permit{answered: time.Now()}
+func permitIn(res *http.Response, origin string, now time.Time) permit {
+	p := permit{answered: now}
 	allowed := strings.Join(res.Header[allowOrigin], ",")
 	p.origin = res.StatusCode/100 == 2 && (allowed == origin || allowed == "*")
 	p.credentials = allowed == origin && res.Header.Get(allowCredentials) == "true"
@@ -81,20 +82,21 @@ func permitIn(res *http.Response, origin string) permit {
 	return p
 }
 
-func isPreflight(r *http.Request) bool {
-	return r.Method == http.MethodOptions && r.Header[requestMethod] != nil
+// IsPreflight reports whether a browser asks if it may send a request.
+func IsPreflight(r *http.Request) bool {
+	return r.Method == http.MethodOptions && r.Header[RequestMethod] != nil
 }
 
-// note remembers the service's answer to a preflight that has passed.
-func (ps *permits) note(r *http.Request, res *http.Response) {
-	if !isPreflight(r) || res.StatusCode >= http.StatusInternalServerError {
+// Note remembers the service's answer to a preflight that has passed.
+func (ps *Permits) Note(r *http.Request, res *http.Response) {
+	if !IsPreflight(r) || res.StatusCode >= http.StatusInternalServerError {
 		return
 	}
-	p := permitIn(res, r.Header.Get("Origin"))
+	p := permitIn(res, r.Header.Get("Origin"), ps.Now())
 	if p.origin { // a refusal may be due to the headers that this one client has asked for
 		p.asked = p.answered
 	}
-	ps.put(permitKeyOf(r, r.Header.Get(requestMethod)), p)
+	ps.put(permitKeyOf(r, r.Header.Get(RequestMethod)), p)
 }
 
 // of asks the service, unless that has just answered or ask is nil. The browser may have cached its preflight, or
@@ -102,60 +104,27 @@ func (ps *permits) note(r *http.Request, res *http.Response) {
 //
 // A careless handler takes a preflight for a payment, so none is sent where the browser checks nothing. An earlier
 // answer still counts there, because a proxy that changes Host can make another origin look like the gateway's own.
-func (ps *permits) of(r *http.Request, ask func() *http.Response) permit {
+func (ps *Permits) of(r *http.Request, ask func() *http.Response) permit {
 	key := permitKeyOf(r, r.Method)
 	p := ps.get(key)
-	if time.Since(p.asked) > permitFresh && needsCORS(r.Header) && ask != nil {
+	if ps.Now().Sub(p.asked) > permitFresh && needsCORS(r.Header) && ask != nil {
 		if res := ask(); res != nil {
-			p = permitIn(res, r.Header.Get("Origin"))
+			p = permitIn(res, r.Header.Get("Origin"), ps.Now())
 		}
-		p.asked = time.Now()
+		p.asked = ps.Now()
 		ps.put(key, p)
 	}
-	if time.Since(p.answered) > permitKept {
+	if ps.Now().Sub(p.answered) > permitKept {
 		return permit{}
 	}
 	return p
 }
 
-// sendPreflight returns nil if the service gives no answer. A 5xx may come from a proxy in front of a service that is down.
-// own is the route of r, or nil.
-func (g *generation) sendPreflight(r *http.Request, path string, own *route, asksStatus bool) *http.Response {
-	found, err := g.config.Find(hostOf(r), path, http.MethodOptions)
-	if asksStatus {
-		found, err = own.Route, nil
-	}
-	if err != nil || found.Protects(http.MethodOptions) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), preflightTimeout)
-	defer cancel()
-	to, rt := *r.URL, g.routes[found]
-	out := (&http.Request{Method: http.MethodOptions, URL: &to, Host: r.Host, Header: http.Header{
-		"Origin": r.Header["Origin"], requestMethod: {r.Method},
-	}}).WithContext(ctx)
-	for name := range r.Header {
-		if own != nil && own.isKeyHeader(name) {
-			out.Header.Set("Access-Control-Request-Headers", strings.ToLower(name))
-		}
-	}
-	rt.rewrite(httputil.ProxyRequest{In: r, Out: out})
-	res, err := rt.plain.Transport.RoundTrip(out)
-	if err != nil {
-		return nil
-	}
-	_ = res.Body.Close()
-	if res.StatusCode >= http.StatusInternalServerError {
-		return nil
-	}
-	return res
-}
-
-// share sets the CORS headers of an error or a replay. Those that are stored with a replay
-// were meant for the origin of the first request.
-func (ps *permits) share(h http.Header, r *http.Request, ask func() *http.Response) {
+// Share sets the CORS headers of an error or a replay. Those that are stored with a replay
+// were meant for the origin of the first request. ask sends a preflight for r, and returns nil if there is no answer. It may be nil.
+func (ps *Permits) Share(h http.Header, r *http.Request, ask func() *http.Response) {
 	origin := r.Header.Get("Origin")
-	if origin == "" || isPreflight(r) {
+	if origin == "" || IsPreflight(r) {
 		return
 	}
 	h["Vary"] = append(slices.Clip(h["Vary"]), "Origin")
