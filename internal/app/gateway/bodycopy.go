@@ -2,12 +2,12 @@ package gateway
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"sync"
-)
 
-var errUnreadBody = errors.New("the request has ended before the service has taken its whole body")
+	"github.com/hapaxkv/hapax/internal/app/gateway/downstream"
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+)
 
 // bodyCopy copies the start of a body while that passes. It never delays a read, and never changes its result.
 type bodyCopy struct {
@@ -31,7 +31,7 @@ func (c *bodyCopy) Read(p []byte) (int, error) {
 	}
 	part := p[:min(n, c.wantedBytes-c.totalBytes)]
 	if c.totalBytes += len(part); !c.reserve(c.totalBytes) {
-		c.finish(nil, errNoMemory)
+		c.finish(nil, memory.ErrNoMemory)
 		return n, err
 	}
 	c.keep(part)
@@ -56,7 +56,7 @@ func (c *bodyCopy) giveUp() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.done != nil {
-		c.finish(nil, errUnreadBody)
+		c.finish(nil, downstream.ErrUnread)
 	}
 }
 

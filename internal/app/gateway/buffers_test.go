@@ -37,7 +37,7 @@ func TestAFullBudgetRefusesOnlyLargeRequestsAndRunsNothing(t *testing.T) {
 	s := newService(t, echo)
 	synctest.Test(t, func(t *testing.T) {
 		g := startInBubble(t, s, nil, "max-buffer-memory: 4MB\n"+oneRoute(shared))
-		others := someShare(&g.buffers)
+		others := someShare(&g.budgets.Buffers)
 		others.Force(3 << 20)
 		chunked := func() answer {
 			r, _ := http.NewRequest(http.MethodPost, g.url, io.MultiReader(strings.NewReader(megabyte)))
@@ -46,17 +46,17 @@ func TestAFullBudgetRefusesOnlyLargeRequestsAndRunsNothing(t *testing.T) {
 		}
 		began := time.Now()
 		g.do("POST /pay", megabyte, "Idempotency-Key: k").is(t, 503, "too-busy")
-		require.GreaterOrEqual(t, time.Since(began), bufferPatience)
+		require.GreaterOrEqual(t, time.Since(began), memory.Patience)
 		chunked().is(t, 503, "too-busy")
 		require.Zero(t, s.runs.Load())
 
 		require.Len(t, g.do("POST /long", "a", "Idempotency-Key: long").is(t, 200, "").body, 1<<20, "an operation that has begun ends")
 		g.do("POST /long", "a", "Idempotency-Key: long").is(t, 503, "too-busy")
-		time.AfterFunc(bufferPatience/2, func() { others.ShrinkTo(0) })
+		time.AfterFunc(memory.Patience/2, func() { others.ShrinkTo(0) })
 		require.Len(t, g.do("POST /long", "a", "Idempotency-Key: long").is(t, 200, "").body, 1<<20)
 		require.Len(t, chunked().is(t, 200, "").body, 1<<20)
 		require.EqualValues(t, 2, s.runs.Load())
-		until(t, func() bool { return g.buffers.UsedBytes() == 0 })
+		until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 })
 	})
 }
 
@@ -65,20 +65,20 @@ func TestAResponseWithoutMemoryWaitsInAFileForTheStore(t *testing.T) {
 	s := newService(t, echo)
 	synctest.Test(t, func(t *testing.T) {
 		g := startInBubble(t, s, nil, "max-buffer-memory: 4MB\n"+oneRoute(shared))
-		others, writers := someShare(&g.buffers), someShare(&g.writes)
+		others, writers := someShare(&g.budgets.Buffers), someShare(&g.budgets.Writes)
 		others.GrowTo(t.Context(), memory.Begun, 3<<20, 0)
 		writers.Force(writeBytes)
-		someShare(&g.writes).Force(1)
+		someShare(&g.budgets.Writes).Force(1)
 		first := make(chan answer)
 		go func() { first <- g.do("POST /long", "a", "Idempotency-Key: k") }()
 		time.Sleep(2 * attempt.ResponsePatience)
-		require.Less(t, g.buffers.UsedBytes(), 4<<20)
+		require.Less(t, g.budgets.Buffers.UsedBytes(), 4<<20)
 		g.do("POST /pay", "a", "Idempotency-Key: short").is(t, 200, "a")
 
 		writers.ShrinkTo(0)
 		require.True(t, (<-first).is(t, 200, "").body == megabyte)
 		others.ShrinkTo(0)
-		until(t, func() bool { return g.buffers.UsedBytes() == 0 && g.writes.UsedBytes() == 1 })
+		until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 && g.budgets.Writes.UsedBytes() == 1 })
 		require.True(t, g.do("POST /long", "a", "Idempotency-Key: k").is(t, 200, "").body == megabyte)
 		require.EqualValues(t, 2, s.runs.Load())
 	})
@@ -93,7 +93,7 @@ func TestClientsThatAnnounceBodiesDoNotStarveOthers(t *testing.T) {
 			g.open(postHead + "Content-Length: 1000000\r\n\r\n" + megabyte[:sent])
 		}
 		synctest.Wait()
-		require.Greater(t, g.buffers.UsedBytes(), 2_000_000)
+		require.Greater(t, g.budgets.Buffers.UsedBytes(), 2_000_000)
 		g.do("POST /pay", megabyte, "Idempotency-Key: k").is(t, 200, "xxx")
 	})
 }
@@ -104,7 +104,7 @@ func TestABodyMayBeLargerThanTheBudget(t *testing.T) {
 	g := start(t, s, "max-buffer-memory: 100KB\n"+`routes:
 - {upstream: UPSTREAM, scope: shared}
 - {upstream: UPSTREAM, path: /hooks, `+githubInbox+`}`)
-	idle := func() { until(t, func() bool { return g.buffers.UsedBytes() == 0 }) }
+	idle := func() { until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 }) }
 	for range 2 {
 		require.Len(t, g.do("POST /pay", megabyte, "Idempotency-Key: k").is(t, 200, "").body, 1<<20)
 		idle()
@@ -121,9 +121,9 @@ func TestSmallRequestsNeedNoBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startInBubble(t, s, nil, oneRoute(shared))
 		g.do("POST /long", "a", "Idempotency-Key: long").is(t, 200, "")
-		fill(&g.buffers)
-		fill(&g.writes)
-		free := fill(&g.replies)
+		fill(&g.budgets.Buffers)
+		fill(&g.budgets.Writes)
+		free := fill(&g.budgets.Replies)
 		g.do("POST /long", "a", "Idempotency-Key: long").is(t, 503, "too-busy")
 		began, small := time.Now(), megabyte[:15<<10]
 		g.do("POST /pay", small, "Idempotency-Key: k").is(t, 200, small)
@@ -166,7 +166,7 @@ routes: [{upstream: UPSTREAM, scope: 'header:Name'}, {upstream: UPSTREAM, path: 
 		}
 		require.Equal(t, c.ofCaller, hangUntilRefused(func() string { return "ann" }), c.limit)
 		g.do("POST /", c.body, "Name: bob", "Idempotency-Key: k").is(t, 200, "")
-		until(t, func() bool { return g.requests.taken.Load() == int64(hung) })
+		until(t, func() bool { return g.budgets.Requests.Taken() == int64(hung) })
 		require.Equal(t, c.ofAll, hangUntilRefused(func() string { return fmt.Sprint("caller", hung) }), c.limit)
 		g.do("POST /other", c.body, "Name: cat", "Idempotency-Key: k").is(t, 200, "")
 	}

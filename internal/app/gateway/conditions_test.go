@@ -120,7 +120,7 @@ func TestAnUploadThatMeetsNoConditionStreams(t *testing.T) {
 		g.do("POST /head?do=pay", "").is(t, 400, "#missing-key")
 		g.useHTTP2()
 	}
-	until(t, func() bool { return g.buffers.UsedBytes() == 0 })
+	until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 })
 }
 
 func TestAFurtherConditionNeedsNoConfirmation(t *testing.T) {

@@ -89,7 +89,7 @@ func TestRequestsThatHaveReleasedTheirClaimRunOnce(t *testing.T) {
 		copies = append(copies, g.inBackground(func() answer { return g.pay("k") }))
 	}
 	<-connected
-	until(t, func() bool { return g.operations.taken.Load() == 4 && g.runner.Drain(t.Context()) == nil })
+	until(t, func() bool { return g.budgets.Operations.Taken() == 4 && g.runner.Drain(t.Context()) == nil })
 	wake()
 	for _, c := range copies {
 		require.Equal(t, (<-c).is(t, 200, "").body, s.last.Load().Header.Get(fenceHeader))

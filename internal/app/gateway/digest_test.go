@@ -172,7 +172,7 @@ func TestTheSecondClickWaitsForTheFirst(t *testing.T) {
 	first := g.inBackground(click)
 	<-arrived
 	second := g.inBackground(click)
-	until(t, func() bool { return g.operations.taken.Load() == 2 })
+	until(t, func() bool { return g.budgets.Operations.Taken() == 2 })
 	release()
 	(<-first).is(t, 200, "late")
 	(<-second).is(t, 200, "late")

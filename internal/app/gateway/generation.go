@@ -6,6 +6,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
+	"github.com/hapaxkv/hapax/internal/app/gateway/respond"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
 
@@ -15,6 +16,7 @@ type generation struct {
 	*Gateway
 	config      *settings.Gateway
 	routes      map[*settings.Route]*route
+	responses   respond.Host
 	observers   []observer
 	inboxSet    *delivery.Set
 	reconcilers []*reconcile.Reconciler
@@ -96,6 +98,9 @@ func (g *Gateway) Reload(c *settings.Gateway, commit func() error) error {
 // newGeneration has no effect on the running gateway.
 func (g *Gateway) newGeneration(c *settings.Gateway) (*generation, error) {
 	next := &generation{Gateway: g, config: c, routes: map[*settings.Route]*route{}}
+	next.responses = respond.Host{
+		Config: c, Budgets: &g.budgets, Lobby: &g.lobby, Permits: &g.permits, Log: g.log, Leaving: &g.leaving, Preflight: sendPreflight,
+	}
 	next.retired, next.retire = context.WithCancel(g.stopping)
 	next.inboxSet = g.deliveries.NewSet(next.retired, c)
 	if err := next.addRoutes(); err != nil {
@@ -129,9 +134,9 @@ func (g *generation) addRoutes() error {
 
 // takeOver gives all new requests to g, and applies its limits to the counters that all generations share.
 func (g *generation) takeOver() {
-	g.requests.max.Store(int64(g.config.MaxRequests))
-	g.budgets.resize(g.config)
-	g.connections.max.Store(int64(g.config.MaxConnections))
+	g.budgets.Requests.SetMax(g.config.MaxRequests)
+	g.budgets.Resize(g.config.MaxBufferBytes, g.config.MaxOperations)
+	g.budgets.Connections.SetMax(g.config.MaxConnections)
 	for _, rt := range g.routes {
 		g.metrics.begin(rt)
 	}

@@ -94,6 +94,13 @@ type Host struct {
 // These are as in package process.
 const secretPause, crossingTime = time.Second, 500 * time.Millisecond
 
+// These are as in the packages downstream, memory and respond.
+const (
+	paceBytes  = 4 << 10
+	writeBytes = 4 << 20
+	streamsURL = "https://github.com/hapaxkv/hapax/blob/main/docs/gateway-streams.md"
+)
+
 // running is a gateway in this process.
 type running struct {
 	*generation // the first

@@ -3,8 +3,6 @@ package gateway
 import (
 	"context"
 	"errors"
-	"io"
-	"maps"
 	"net/http"
 	"time"
 
@@ -20,9 +18,9 @@ func (x *exchange) intake() error {
 	if !rt.Inbox.On || x.event.Synchronous {
 		return nil
 	}
-	x.shares.writeTurn.AwaitTurn(x.g.stopping, len(x.body), rt.Timeout)
-	defer x.shares.writeTurn.ShrinkTo(0)
-	ctx, cancel := context.WithTimeout(x.g.aborted, storeTimeFor(len(x.body), rt.service.Timeout))
+	x.shares.WriteTurn.AwaitTurn(x.g.stopping, len(x.shares.Body), rt.Timeout)
+	defer x.shares.WriteTurn.ShrinkTo(0)
+	ctx, cancel := context.WithTimeout(x.g.aborted, storeTimeFor(len(x.shares.Body), rt.service.Timeout))
 	defer cancel()
 	defer rt.inbox.Wake() // after an error too: the store may have the event
 	e := x.eventToStore()
@@ -42,12 +40,11 @@ func (x *exchange) intake() error {
 		return failure.New(failure.NoStore, "unavailable", err)
 	case known != "":
 		x.outcome = "duplicate"
-		return x.replay(acknowledgement(x.event.Ack))
+		x.response.AcknowledgeAgain(x.event.Ack, x.claim.Profile)
+		return errAnswered
 	}
 	x.outcome = "stored"
-	maps.Copy(x.response.Header(), acknowledgement(x.event.Ack).Header)
-	x.response.WriteHeader(http.StatusOK)
-	_, _ = io.WriteString(&x.response, x.event.Ack)
+	x.response.Acknowledge(x.event.Ack)
 	return errAnswered
 }
 
@@ -77,13 +74,13 @@ func (x *exchange) eventToStore() *inbox.Event {
 	rt := x.route
 	r := x.request
 	e := &inbox.Event{
-		ID: x.claim.ID, Type: x.event.Type, SenderID: x.event.ID, Method: r.Method, Host: r.Host, URI: r.RequestURI, Body: x.body,
+		ID: x.claim.ID, Type: x.event.Type, SenderID: x.event.ID, Method: r.Method, Host: r.Host, URI: r.RequestURI, Body: x.shares.Body,
 		Key: x.event.Key, OlderKey: rt.attempts.OlderKeyOf(r, &x.event), Target: x.event.Target,
 		Secret: x.event.Signer, Header: rt.inbox.HeaderToStore(r, x.event.Signer),
 	}
 	e.URI = rt.Webhook.RemoveToken(e.Header, e.URI)
 	if rt.Inbox.OrderBy != nil {
-		e.Order = inbox.OrderOf(rt.Webhook.Value(r, x.body, x.event, rt.Inbox.OrderBy))
+		e.Order = inbox.OrderOf(rt.Webhook.Value(r, x.shares.Body, x.event, rt.Inbox.OrderBy))
 	}
 	return e
 }

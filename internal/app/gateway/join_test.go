@@ -49,10 +49,10 @@ func TestARetryJoinsTheRunningStream(t *testing.T) {
 		require.Equal(t, "text/event-stream", follower.Header.Get("Content-Type"))
 		require.NotContains(t, follower.Header, "Set-Cookie")
 		require.NotContains(t, follower.Header, outcomeHeader)
-		require.EqualValues(t, 1, g.operations.taken.Load())
-		require.Equal(t, 4, g.streams.UsedBytes())
+		require.EqualValues(t, 1, g.budgets.Operations.Taken())
+		require.Equal(t, 4, g.budgets.Streams.UsedBytes())
 		leaving.Body.Close()
-		until(t, func() bool { return g.streams.UsedBytes() == 3 })
+		until(t, func() bool { return g.budgets.Streams.UsedBytes() == 3 })
 
 		s.deliver(t, follower, longText)
 		s.send("z", endPart)
@@ -125,7 +125,7 @@ func TestAFollowerEndsNormallyOnlyIfTheStreamIsStored(t *testing.T) {
 			s.send(strings.Repeat("b", 1024), endPart)
 		}, 409, "not-replayable"},
 		"full file": {"", func(t *testing.T, s *generator, g *running) {
-			defer fill(&g.files)()
+			defer fill(&g.budgets.Files)()
 			s.send("b", endPart)
 			g.logged("the rest of the stream was buffered")
 		}, 200, "ab"},
@@ -194,7 +194,7 @@ func TestARetryWithoutAPlaceForAStreamDoesNotJoin(t *testing.T) {
 	s := newGenerator(t)
 	g := start(t, s.service, oneRoute(joinable+", wait: 0s"))
 	first := g.beginStream("k")
-	g.streams.SetMax(1)
+	g.budgets.Streams.SetMax(1)
 	require.Equal(t, http.StatusConflict, g.beginStream("k").StatusCode)
 	s.send(endPart)
 	requireEnd(t, first, "")
@@ -274,10 +274,10 @@ func TestAFollowerGoesWhenItStallsButNotInASilence(t *testing.T) {
 	g.client.Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}
 	stalled := g.join("k", "")
 	time.Sleep(3 * g.config.ClientTimeout / 2)
-	require.Equal(t, 3, g.streams.UsedBytes())
+	require.Equal(t, 3, g.budgets.Streams.UsedBytes())
 	withHTTP1.Body.Close()
 	s.send(longText)
-	until(t, func() bool { return g.streams.UsedBytes() == 1 })
+	until(t, func() bool { return g.budgets.Streams.UsedBytes() == 1 })
 	s.send(endPart)
 	_, err := io.ReadAll(stalled.Body)
 	require.Error(t, err)

@@ -63,7 +63,7 @@ func TestOnlyARequestWithoutItsOptionalKeyPasses(t *testing.T) {
 		g.useHTTP2()
 	}
 	require.EqualValues(t, 2*3+2, s.runs.Load())
-	until(t, func() bool { return g.operations.taken.Load() == 0 && g.buffers.UsedBytes() == 0 })
+	until(t, func() bool { return g.budgets.Operations.Taken() == 0 && g.budgets.Buffers.UsedBytes() == 0 })
 }
 
 func TestNewFieldsNeedAConfirmationAndChangeNoOtherRecord(t *testing.T) {
@@ -158,7 +158,7 @@ func TestARetryWithAnotherKindOfKeyWaitsForTheFirstRequest(t *testing.T) {
 		first := g.inBackground(pay)
 		<-arrived
 		retry := g.inBackground(pay)
-		until(t, func() bool { return g.operations.taken.Load() == 2 })
+		until(t, func() bool { return g.budgets.Operations.Taken() == 2 })
 		release()
 		(<-first).is(t, 200, "late")
 		(<-retry).is(t, 200, "late")

@@ -81,7 +81,7 @@ func TestLimitsOfRequestsAtATime(t *testing.T) {
 	t.Parallel()
 	s, arrived, release := held(t)
 	g := start(t, s, "max-operations: 1\nmax-requests: 2\nmax-connections: 3\n"+oneRoute(shared))
-	connections := func(n int64) { until(t, func() bool { return g.connections.taken.Load() == n }) }
+	connections := func(n int64) { until(t, func() bool { return g.budgets.Connections.Taken() == n }) }
 	first := g.inBackground(func() answer { return g.pay("a") })
 	<-arrived
 	g.pay("b").is(t, 503, "too-busy")

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -88,7 +89,7 @@ func TestAnObservedRouteNeedsNoStoreAndRefusesNothing(t *testing.T) {
 	g.postChunked(file, meAnn).is(t, 200, fmt.Sprintf("of %d bytes", len(file)))
 	v.next("refused cause=body-too-large")
 	require.NotRegexp(t, `\bann\b|mutation`, g.out.String())
-	until(t, func() bool { return g.buffers.UsedBytes() == 0 })
+	until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 })
 }
 
 func TestAnObservedRouteReportsThePathsThatItWouldRefuse(t *testing.T) {
@@ -185,22 +186,22 @@ func TestAnObservedRequestPassesWithoutAuthAndWithoutMemory(t *testing.T) {
 	v := verdictsOf(g)
 	g.pay("k").is(t, 200, "payment 1")
 	<-asked
-	require.NotZero(t, g.buffers.UsedBytes())
+	require.NotZero(t, g.budgets.Buffers.UsedBytes())
 
 	other := g.firstRoute().owner
-	taken := shares{}
-	taken.open(g.Gateway)
-	taken.setOwner(other, 1<<20)
+	taken := memory.Shares{}
+	taken.Open(&g.budgets)
+	taken.SetOwner(other, 1<<20)
 	g.do("POST /", strings.Repeat("x", 500<<10), "Idempotency-Key: long").is(t, 200, "payment 2 of 512000 bytes")
 	v.next("skipped cause=.*max-buffer-memory")
 	g.useHTTP2() // a stream is not read ahead, but copied while it passes
 	g.postChunked(strings.Repeat("x", 500<<10), "Idempotency-Key: long").is(t, 200, "payment 3 of 512000 bytes")
 	v.next("skipped cause=.*max-buffer-memory")
-	taken.setOwner(other, 0)
+	taken.SetOwner(other, 0)
 
 	release()
 	v.next("refused cause=unknown-caller")
-	until(t, func() bool { return g.buffers.UsedBytes() == 0 })
+	until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 })
 }
 
 func TestABodyThatTheServiceDoesNotTakeIsSkipped(t *testing.T) {
@@ -210,7 +211,7 @@ func TestABodyThatTheServiceDoesNotTakeIsSkipped(t *testing.T) {
 	g := start(t, s, oneRoute(shared+observing))
 	g.pay("k").is(t, 502, "#upstream-unreachable")
 	verdictsOf(g).next("skipped cause=.*whole body")
-	require.Zero(t, g.buffers.UsedBytes())
+	require.Zero(t, g.budgets.Buffers.UsedBytes())
 }
 
 // As in Laravel, each request reads the session when it begins, and writes all of it when it ends.

@@ -82,7 +82,7 @@ func TestARetryWaitsForTheFirstRequest(t *testing.T) {
 	first := g.inBackground(func() answer { return g.pay("k") })
 	<-arrived
 	here, there := g.inBackground(func() answer { return g.pay("k") }), g.inBackground(func() answer { return other.pay("k") })
-	until(t, func() bool { return g.operations.taken.Load() == 2 && other.operations.taken.Load() == 1 })
+	until(t, func() bool { return g.budgets.Operations.Taken() == 2 && other.budgets.Operations.Taken() == 1 })
 	release()
 	for _, got := range []<-chan answer{first, here, there} {
 		(<-got).is(t, 200, "late")

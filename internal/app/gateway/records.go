@@ -36,12 +36,12 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 		bytes = max(bytes, s.rt.MaxResponseBytes)
 	}
 	if bytes > memory.SmallBytes {
-		share := &memory.Share{Budget: &s.g.replies, Owner: &s.rt.owner}
+		share := &memory.Share{Budget: &s.g.budgets.Replies, Owner: &s.rt.owner}
 		if x, ok := ctx.Value(exchangeKey{}).(*exchange); ok {
-			share.Owner = &x.shares.owner
+			share.Owner = &x.shares.Owner
 		}
 		grow := func(patience time.Duration) bool { return share.GrowTo(ctx, memory.New, bytes*copies, patience) }
-		if !grow(0) && !s.isNew(ctx, key) && !grow(bufferPatience) {
+		if !grow(0) && !s.isNew(ctx, key) && !grow(memory.Patience) {
 			return got, operation.Marked{Mark: operation.ErrRefused, Err: attempt.ErrManyReplies}
 		}
 		defer share.ShrinkTo(0)

@@ -66,13 +66,13 @@ func TestSlowReadersHoldNoMemoryAndNoPlace(t *testing.T) {
 				slow = append(slow, res)
 			}
 			time.Sleep(time.Second)
-			require.Zero(t, g.buffers.UsedBytes())
+			require.Zero(t, g.budgets.Buffers.UsedBytes())
 			require.Less(t, liveBytes()-before, readers*len(longText)/2, "something still refers to the bodies")
 			g.pay("other"+replayed).is(t, 200, "amount=1")
 			for _, res := range slow {
 				require.True(t, answerOf(res, nil).is(t, 200, "").body == longText)
 			}
-			until(t, func() bool { return g.files.UsedBytes() == 0 })
+			until(t, func() bool { return g.budgets.Files.UsedBytes() == 0 })
 		}
 	})
 }
@@ -84,16 +84,16 @@ func TestASlowReaderOfAResponseThatIsTooLongToStore(t *testing.T) {
 		r.Header.Set("Idempotency-Key", "k")
 		res, err := g.client.Do(r)
 		require.NoError(t, err)
-		require.Zero(t, g.operations.taken.Load())
+		require.Zero(t, g.budgets.Operations.Taken())
 		require.True(t, answerOf(res, nil).is(t, 200, "").body == megabyte)
-		until(t, func() bool { return g.buffers.UsedBytes() == 0 })
+		until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 })
 	})
 }
 
 func TestASlowReaderWithoutAFile(t *testing.T) {
 	t.Parallel()
 	forEachProtocol(t, newService(t, echo), "max-buffer-memory: 8MB\n"+oneRoute(shared), func(t *testing.T, g *running) {
-		fill(&g.files)
+		fill(&g.budgets.Files)
 		readLate := func(meanwhile func()) answer {
 			res, err := g.post("k", strings.NewReader(longText))
 			require.NoError(t, err)
@@ -103,7 +103,7 @@ func TestASlowReaderWithoutAFile(t *testing.T) {
 		}
 		require.True(t, readLate(func() {}).is(t, 200, "").body == longText)
 		var free func()
-		require.Zero(t, readLate(func() { free = fill(&g.buffers) }).status, "it must not stay in a budget that is overdrawn")
+		require.Zero(t, readLate(func() { free = fill(&g.budgets.Buffers) }).status, "it must not stay in a budget that is overdrawn")
 		free()
 		require.True(t, readLate(func() {}).is(t, 200, "").body == longText)
 	})
@@ -131,18 +131,18 @@ func TestSlowUploadsHoldNoMemoryAndNoPlace(t *testing.T) {
 			return g.inBackground(func() answer { return answerOf(g.post(key, body)) })
 		}
 		slow := []<-chan answer{upload("1"), upload("2"), upload("3")}
-		require.Zero(t, g.buffers.UsedBytes())
-		require.Greater(t, g.files.UsedBytes(), 3*fastBytes)
+		require.Zero(t, g.budgets.Buffers.UsedBytes())
+		require.Greater(t, g.budgets.Files.UsedBytes(), 3*fastBytes)
 		g.do("POST /", longText, "Idempotency-Key: fast").is(t, 200, "")
 
-		free := fill(&g.files) // the rest of each body must arrive in memory
-		g.buffers.SetMax(100 << 20)
+		free := fill(&g.budgets.Files) // the rest of each body must arrive in memory
+		g.budgets.Buffers.SetMax(100 << 20)
 		for _, done := range append(slow, upload("4")) {
 			require.True(t, (<-done).is(t, 200, "").body == longText)
 		}
 		free()
 		require.True(t, (<-upload("5")).is(t, 200, "").body == longText)
-		until(t, func() bool { return g.buffers.UsedBytes()+g.files.UsedBytes() == 0 })
+		until(t, func() bool { return g.budgets.Buffers.UsedBytes()+g.budgets.Files.UsedBytes() == 0 })
 	})
 }
 

@@ -126,7 +126,7 @@ func withStreams(t *testing.T, route string, test func(*testing.T, *generator, *
 			}
 			test(t, s, g)
 			until(t, func() bool {
-				return g.files.UsedBytes()+g.streams.UsedBytes()+g.buffers.UsedBytes() == 0 && g.operations.taken.Load() == 0
+				return g.budgets.Files.UsedBytes()+g.budgets.Streams.UsedBytes()+g.budgets.Buffers.UsedBytes() == 0 && g.budgets.Operations.Taken() == 0
 			})
 		})
 	}
@@ -138,12 +138,12 @@ func TestAStreamArrivesWhileItIsMadeAndRunsOnce(t *testing.T) {
 		require.Equal(t, "no", res.Header.Get("X-Accel-Buffering"))
 		require.NotContains(t, res.Header, outcomeHeader)
 		s.deliver(t, res, "a")
-		require.EqualValues(t, 1, g.operations.taken.Load(), "a stop would not wait for the stream")
+		require.EqualValues(t, 1, g.budgets.Operations.Taken(), "a stop would not wait for the stream")
 		retry := g.inBackground(func() answer { return g.pay("k", "Last-Event-ID: 1") })
-		until(t, func() bool { return g.operations.taken.Load() == 2 })
+		until(t, func() bool { return g.budgets.Operations.Taken() == 2 })
 		g.reload(s.service, oneRoute(shared))
 		s.deliver(t, res, longText)
-		require.Zero(t, g.buffers.UsedBytes())
+		require.Zero(t, g.budgets.Buffers.UsedBytes())
 		s.send("z", endPart)
 		requireEnd(t, res, "z")
 		require.True(t, (<-retry).is(t, 200, "").body == "a"+longText+"z")
@@ -162,7 +162,7 @@ func TestAStreamIsStoredWhetherItsClientLeavesOrLags(t *testing.T) {
 		lagging := g.beginStream("lags")
 		s.send(longText, endPart)
 		requireEnd(t, g.beginStream("lags"), longText)
-		until(t, func() bool { return g.buffers.UsedBytes() == 0 && g.operations.taken.Load() == 0 })
+		until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 && g.budgets.Operations.Taken() == 0 })
 		requireEnd(t, lagging, longText)
 		require.EqualValues(t, 2, s.runs.Load())
 	})
@@ -308,7 +308,7 @@ func TestAStreamLosesNoByteWhenItsFileIsFull(t *testing.T) {
 	withStreams(t, streamed, func(t *testing.T, s *generator, g *running) {
 		res := g.beginStream("k")
 		s.deliver(t, res, "a")
-		defer fill(&g.files)()
+		defer fill(&g.budgets.Files)()
 		s.send(longText, endPart)
 		requireEnd(t, res, longText)
 		requireEnd(t, g.beginStream("k"), "a"+longText)
@@ -328,7 +328,7 @@ func TestAStreamWithoutATemporaryDirectoryIsBuffered(t *testing.T) {
 func TestNewStreamsAreRefusedWhileRunningOnesCanStillGrow(t *testing.T) {
 	withStreams(t, streamed, func(t *testing.T, s *generator, g *running) {
 		res := g.beginStream("running")
-		one, two := someShare(&g.files), someShare(&g.files)
+		one, two := someShare(&g.budgets.Files), someShare(&g.budgets.Files)
 		one.Force(500 << 20)
 		two.Force(500 << 20)
 		refused, err := g.post("new", nil)
@@ -363,7 +363,7 @@ func TestOpenStreamsAndTheirFollowersHoldNoPrompt(t *testing.T) {
 			require.NoError(t, err)
 			open = append(open, res)
 		}
-		require.Zero(t, g.buffers.UsedBytes())
+		require.Zero(t, g.budgets.Buffers.UsedBytes())
 		liveBytes() // the pools of net/http lose their buffers only in the second collection
 		require.Less(t, liveBytes()-before, streams*len(prompt)/2, "something still refers to the prompts, with "+protocol)
 		s.send(endPart, endPart, endPart, endPart)
@@ -387,9 +387,9 @@ func TestAPromptThatIsReadAfterTheHeadArrivesWholeAndIsThenFreed(t *testing.T) {
 	g := startOn(t, newStore(t), s.h2cURL(), oneRoute(streamed+", max-body: 5MB"))
 	res, err := g.post("k", strings.NewReader(strings.Repeat(longText, 4))) // more than the service's window
 	require.NoError(t, err)
-	held := g.buffers.UsedBytes()
+	held := g.budgets.Buffers.UsedBytes()
 	close(read)
-	until(t, func() bool { return g.buffers.UsedBytes() == 0 })
+	until(t, func() bool { return g.budgets.Buffers.UsedBytes() == 0 })
 	close(end)
 	require.NotZero(t, held, "the prompt was still in memory")
 	answerOf(res, nil).is(t, 200, "4")

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -39,7 +38,7 @@ func (rt *route) isChallenge(r *http.Request) bool {
 func (x *exchange) verify() (err error) {
 	rt := x.route
 	if !rt.isChallenge(x.request) {
-		x.event, err = rt.Webhook.Verify(x.request, x.body, time.Now())
+		x.event, err = rt.Webhook.Verify(x.request, x.shares.Body, time.Now())
 		if err == nil {
 			rt.attempts.AddCredentials(x.request.Header)
 		}
@@ -82,17 +81,6 @@ func (x *exchange) runEvent() error {
 	return err
 }
 
-// acknowledgement is the gateway's own answer to an event.
-func acknowledgement(body string) *stored.Response {
-	s := &stored.Response{Status: http.StatusOK, Body: []byte(body)}
-	if json.Valid(s.Body) {
-		s.Header = http.Header{"Content-Type": {"application/json"}}
-	} else if body != "" {
-		s.Header = http.Header{"Content-Type": {"text/plain; charset=utf-8"}}
-	}
-	return s
-}
-
 // answerDuplicate tells the sender that the service has accepted the event, with the answer s.
 func (x *exchange) answerDuplicate(s *stored.Response) error {
 	// Refuse a duplicate that arrives at another URL: a 200 would hide that this second endpoint never gets the event.
@@ -109,9 +97,11 @@ func (x *exchange) answerDuplicate(s *stored.Response) error {
 	if x.event.Replay && s.Reason == stored.Forgotten { // the sender would take an acknowledgement for the erased answer
 		return failure.New(httpop.Unreplayed(s), "unreplayable", nil)
 	}
-	if !x.event.Replay || s.Reason != 0 {
-		s = acknowledgement(x.event.Ack)
-	}
 	x.outcome = "duplicate"
-	return x.replay(s)
+	if x.event.Replay && s.Reason == 0 {
+		x.response.Replay(s, x.claim.Profile)
+	} else {
+		x.response.AcknowledgeAgain(x.event.Ack, x.claim.Profile)
+	}
+	return errAnswered
 }

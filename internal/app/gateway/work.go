@@ -18,8 +18,8 @@ type Work struct {
 // Work returns the counts. A store user can begin a delivery, so it is counted first.
 func (g *Gateway) Work() Work {
 	return Work{
-		g.connections.taken.Load(), g.freshConnections.Load(), g.requests.taken.Load(), g.downloads.Load(),
-		g.storeUsers.taken.Load(), g.deliveries.Running(), g.operations.taken.Load(), g.earlyAttempts.Load(), g.lateAttempts.Load(),
+		g.budgets.Connections.Taken(), g.freshConnections.Load(), g.budgets.Requests.Taken(), g.downloads.Load(),
+		g.budgets.StoreUsers.Taken(), g.deliveries.Running(), g.budgets.Operations.Taken(), g.earlyAttempts.Load(), g.lateAttempts.Load(),
 	}
 }
 
@@ -35,7 +35,7 @@ func (g *Gateway) BeginStop() { g.stop() }
 func (g *Gateway) TakeOnlyEvents() { g.onlyEvents.Store(true) }
 
 // RefuseStoreUsers refuses all requests that need the store.
-func (g *Gateway) RefuseStoreUsers() { g.storeUsers.max.Store(0) }
+func (g *Gateway) RefuseStoreUsers() { g.budgets.StoreUsers.SetMax(0) }
 
 // Abort cancels what still runs.
 func (g *Gateway) Abort() { g.abort() }
@@ -48,9 +48,9 @@ func (g *Gateway) Drain(ctx context.Context) error { return g.runner.Drain(ctx) 
 
 // Go runs work that needs the store, so a stop waits for it.
 func (g *Gateway) Go(work func()) {
-	g.storeUsers.take()
+	g.budgets.StoreUsers.Take()
 	go func() {
-		defer g.storeUsers.free()
+		defer g.budgets.StoreUsers.Free()
 		work()
 	}()
 }
@@ -63,5 +63,5 @@ func (x *exchange) runCounted() attempt.Outcome {
 	}
 	counter.Add(1)
 	defer counter.Add(-1)
-	return x.attempt.Run(x.body)
+	return x.attempt.Run(x.shares.Body)
 }

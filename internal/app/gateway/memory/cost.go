@@ -27,3 +27,16 @@ func (s *Share) AwaitTurn(ctx context.Context, bytes int, patience time.Duration
 		s.GrowTo(ctx, New, bytes, patience)
 	}
 }
+
+// parsers limits how many long bodies are compared at a time. JSON takes up to 20 times its size meanwhile.
+var parsers = make(chan struct{}, 2)
+
+// TakeParser waits until this body may be parsed.
+func TakeParser(body []byte) (done func()) {
+	const longBodyBytes = 256 << 10
+	if len(body) < longBodyBytes {
+		return func() {}
+	}
+	parsers <- struct{}{}
+	return func() { <-parsers }
+}

@@ -1,4 +1,4 @@
-// Package memory shares a budget among the requests of the gateway, and keeps in files what has to wait.
+// Package memory shares memory, disk space and places among the requests of the gateway, and keeps in files what has to wait.
 //
 // A budget only counts: callers ask before they allocate. It never waits without a limit, so holders that
 // wait for each other cannot deadlock. The caller decides whether to give up or to overdraw.

@@ -1,4 +1,4 @@
-package gateway
+package respond
 
 import (
 	"io"
@@ -6,13 +6,14 @@ import (
 	"net/http"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// relay sends the service's response, or what a stream's file lacks of it. readOn has the rest of a body that is too long
+// Relay sends the service's response, or what a stream's file lacks of it. readOn has the rest of a body that is too long
 // to store, and broken is its error. Only the end of a stream tells the client that the operation is recorded (I5).
-func (w *responder) relay(o attempt.Outcome, requestBytes int, readOn func([]byte) (int, error)) (broken error) {
+func (w *Responder) Relay(o attempt.Outcome, requestBytes int, readOn func([]byte) (int, error)) (broken error) {
 	res := o.Response
 	body, whole := upstream.Take(res)
 	switch {
@@ -22,10 +23,10 @@ func (w *responder) relay(o attempt.Outcome, requestBytes int, readOn func([]byt
 		w.copyHeader(res.Header)
 		w.WriteHeader(res.StatusCode)
 	case o.State != operation.Recorded || o.Ending != operation.Finished:
-		w.breakOff(nil)
+		w.BreakOff(nil)
 	default:
 		body = append([]byte(nil), body[min(w.stream.feed.SizeBytes(), len(body)):]...) // even an empty slice would keep all of body in memory
-		w.asker.leave()
+		w.Shares.Leave()
 	}
 	if whole {
 		res.Request = nil // it refers to the request's body
@@ -42,15 +43,15 @@ func (w *responder) relay(o attempt.Outcome, requestBytes int, readOn func([]byt
 	return broken
 }
 
-func (w *responder) copyHeader(from http.Header) {
+func (w *Responder) copyHeader(from http.Header) {
 	maps.Copy(w.Header(), from)
 	attempt.UnfoldTrailers(w.Header())
 }
 
 // sendRest sends the rest of a body that is too long to store.
-func (w *responder) sendRest(readOn func([]byte) (int, error)) (broken error) {
-	part := buffers.Get()
-	defer buffers.Put(part)
+func (w *Responder) sendRest(readOn func([]byte) (int, error)) (broken error) {
+	part := memory.Parts.Get()
+	defer memory.Parts.Put(part)
 	defer w.paceReader()()
 	for gone := w.FlushError(); gone == nil; {
 		n, err := readOn(part)

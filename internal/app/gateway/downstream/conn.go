@@ -1,4 +1,8 @@
-package gateway
+// Package downstream has the connections of the gateway's clients, and the bodies that arrive on them.
+//
+// A client may take any time, but one that stalls is cut off after client-timeout. The package assumes that the
+// http.Server serves a Listener, and has ConnContext. It knows no route, and never writes a response of its own.
+package downstream
 
 import (
 	"context"
@@ -12,9 +16,12 @@ import (
 	"time"
 )
 
-// clientConn is the TCP connection of a client, below TLS. Only here can the gateway see every byte that
+// paceBytes is what a client must send or read in each client-timeout. So it holds a file for a limited time.
+const paceBytes = 4 << 10
+
+// Conn is the TCP connection of a client, below TLS. Only here can the gateway see every byte that
 // moves, so this is where a slow client is told apart from a stalled one.
-type clientConn struct {
+type Conn struct {
 	net.Conn
 	timeout time.Duration
 
@@ -26,7 +33,7 @@ type clientConn struct {
 
 	renewBytes   atomic.Int64 // while an HTTP/1 body is being read, so many bytes renew the read deadline. Otherwise 0
 	arrivedBytes int64        // since the last renewal
-	renewed      atomic.Bool  // since upload has looked. Buffers can keep bytes from it that have arrived
+	renewed      atomic.Bool  // since Upload has looked. Buffers can keep bytes from it that have arrived
 }
 
 // Listener is a port of a gateway. Its http.Server also needs ConnContext and ConnState.
@@ -41,25 +48,41 @@ func (l Listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &clientConn{Conn: c, timeout: l.ClientTimeout}, nil
+	return &Conn{Conn: c, timeout: l.ClientTimeout}, nil
 }
 
 type connKey struct{}
 
 // ConnContext is for http.Server.
 func ConnContext(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, clientConnOf(c))
+	return context.WithValue(ctx, connKey{}, ConnOf(c))
 }
 
-func clientConnOf(c net.Conn) *clientConn {
+// ConnOf takes a connection of a Listener, with or without TLS.
+func ConnOf(c net.Conn) *Conn {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
 	}
-	return c.(*clientConn)
+	return c.(*Conn)
 }
 
+// ConnIn returns the connection on which a request has arrived.
+func ConnIn(r *http.Request) *Conn { return r.Context().Value(connKey{}).(*Conn) }
+
+// NoteUse reports whether the connection has waited for its first request until now.
+func (c *Conn) NoteUse() (first bool) { return !c.used.Swap(true) }
+
+// BecomeTunnel ends all timeouts of writes, for a WebSocket.
+func (c *Conn) BecomeTunnel() { c.tunnel.Store(true) }
+
+// SetPaced says whether the client must read paceBytes in each timeout. Otherwise one byte is enough.
+func (c *Conn) SetPaced(paced bool) { c.paced.Store(paced) }
+
+// DrainAtClose says that the client gets its answer while it may still send its body.
+func (c *Conn) DrainAtClose() { c.unread.Store(true) }
+
 // Read implements net.Conn.
-func (c *clientConn) Read(p []byte) (int, error) {
+func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if enough := c.renewBytes.Load(); enough > 0 && n > 0 {
 		if c.arrivedBytes += int64(n); c.arrivedBytes >= enough {
@@ -74,7 +97,7 @@ func (c *clientConn) Read(p []byte) (int, error) {
 // Write fails if the client takes no byte for a whole timeout, or less than paceBytes if it is paced. One deadline cannot
 // tell that: Linux wakes a writer only when a third of the send buffer is free, which can be over 1 MB. But a new write takes
 // whatever space there is. So Write tries several times in each timeout.
-func (c *clientConn) Write(p []byte) (written int, err error) {
+func (c *Conn) Write(p []byte) (written int, err error) {
 	const tries = 8
 	if c.tunnel.Load() {
 		return c.Conn.Write(p)
@@ -94,7 +117,7 @@ func (c *clientConn) Write(p []byte) (written int, err error) {
 }
 
 // CloseWrite is called by net/http before it closes a connection whose request it has not read.
-func (c *clientConn) CloseWrite() error {
+func (c *Conn) CloseWrite() error {
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		return tcp.CloseWrite()
 	}
@@ -103,45 +126,11 @@ func (c *clientConn) CloseWrite() error {
 
 // Close first discards the rest of an unread body, for at most one timeout. Otherwise the kernel would reset
 // the connection, and a client that reads only after it has sent would lose its answer (RFC 9112, section 9.6).
-func (c *clientConn) Close() error {
+func (c *Conn) Close() error {
 	if c.unread.Swap(false) {
 		_ = c.CloseWrite()
 		_ = c.SetReadDeadline(time.Now().Add(c.timeout))
 		_, _ = io.Copy(io.Discard, c.Conn)
 	}
 	return c.Conn.Close()
-}
-
-const tooManyConnections = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 38\r\n\r\n" +
-	"The gateway has too many connections.\n"
-
-// ConnState is for http.Server. It applies max-connections.
-func (g *Gateway) ConnState(c net.Conn, state http.ConnState) {
-	switch state {
-	case http.StateNew:
-		g.freshConnections.Add(1)
-		if !g.connections.take() {
-			g.refuse(c)
-		}
-	case http.StateIdle:
-		g.noteUse(clientConnOf(c))
-	case http.StateClosed, http.StateHijacked: // a WebSocket goes on counting as a request
-		g.noteUse(clientConnOf(c))
-		g.connections.free()
-	}
-}
-
-// noteUse notes that a connection no longer waits for its first request.
-func (g *Gateway) noteUse(c *clientConn) {
-	if !c.used.Swap(true) {
-		g.freshConnections.Add(-1)
-	}
-}
-
-func (g *Gateway) refuse(c net.Conn) {
-	g.metrics.refusedConnections.Inc()
-	if _, secure := c.(*tls.Conn); !secure { // a handshake would delay the loop that accepts
-		_, _ = c.Write([]byte(tooManyConnections))
-	}
-	_ = c.Close()
 }
