@@ -1,17 +1,10 @@
 package gateway
 
 import (
-	"encoding/json"
-	"maps"
 	"net/http"
-	"os"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
 
 func TestAForeign500UnderACPNamesTheSettingThatFreesItsKey(t *testing.T) {
@@ -67,27 +60,6 @@ func TestAnAttemptKeepsTheTargetOfARedirect(t *testing.T) {
 		until(t, func() bool { entry, _ := g.entry(); return entry.Count > 0 })
 		entry, _ := g.entry()
 		require.Equal(t, want, entry.Attempts[0].Answer)
-	}
-}
-
-func TestTheGatewayRefusesTheCallersThatTheLibrariesRefuse(t *testing.T) {
-	var table struct {
-		Callers struct {
-			Words                     map[string][]string
-			Refused, Warned, Accepted []string
-		}
-	}
-	text, err := os.ReadFile("../../../conformance/testdata/situations.json")
-	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(text, &table))
-	c := table.Callers
-	require.NotEmpty(t, c.Refused)
-	for _, word := range slices.Concat(slices.Collect(maps.Values(c.Words))...) {
-		for _, form := range slices.Concat(c.Refused, c.Warned, c.Accepted) {
-			rt := &route{Route: &settings.Route{}}
-			err := rt.checkCaller(strings.ReplaceAll(form, "$", word))
-			require.Equal(t, slices.Contains(c.Refused, form), err != nil, "%s with %s", form, word)
-		}
 	}
 }
 

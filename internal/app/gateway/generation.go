@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
+	"github.com/hapaxkv/hapax/internal/app/gateway/observe"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/respond"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
@@ -17,7 +18,7 @@ type generation struct {
 	config      *settings.Gateway
 	routes      map[*settings.Route]*route
 	responses   respond.Host
-	observers   []observer
+	observers   []*observe.Route
 	inboxSet    *delivery.Set
 	reconcilers []*reconcile.Reconciler
 

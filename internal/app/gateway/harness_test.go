@@ -188,7 +188,7 @@ func newGateway(t *testing.T, options *redis.Options, upstream, file string) *ru
 	require.NoError(t, err)
 	g.generation = gateway.current.Load()
 	for _, rt := range g.routes {
-		rt.attempts.ConnectPatience, rt.authPatience = patience, patience
+		rt.attempts.ConnectPatience, rt.observer.AuthPatience = patience, patience
 	}
 	return g
 }

@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
@@ -12,12 +11,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/routing"
 )
 
-// intake stores a verified event and answers its sender, if the route has an inbox.
-func (x *exchange) intake() error {
+// storeEvent stores a verified event and answers its sender.
+func (x *exchange) storeEvent() error {
 	rt := x.route
-	if !rt.Inbox.On || x.event.Synchronous {
-		return nil
-	}
 	x.shares.WriteTurn.AwaitTurn(x.g.stopping, len(x.shares.Body), rt.Timeout)
 	defer x.shares.WriteTurn.ShrinkTo(0)
 	ctx, cancel := context.WithTimeout(x.g.aborted, storeTimeFor(len(x.shares.Body), rt.service.Timeout))
@@ -41,11 +37,11 @@ func (x *exchange) intake() error {
 	case known != "":
 		x.outcome = "duplicate"
 		x.response.AcknowledgeAgain(x.event.Ack, x.claim.Profile)
-		return errAnswered
+		return nil
 	}
 	x.outcome = "stored"
 	x.response.Acknowledge(x.event.Ack)
-	return errAnswered
+	return nil
 }
 
 // storeTimeFor returns how long the store may take for an event. With only the usual time, a busy store would refuse a
@@ -93,7 +89,7 @@ func (x *exchange) takeDuplicate(ctx context.Context, e *inbox.Event, known inbo
 		switch _, first, err := store.Get(ctx, name, e.ID); {
 		case err != nil:
 			return err
-		case first != nil && (first.Target != e.Target || siteOf(&http.Request{Host: first.Host}) != siteOf(x.request)):
+		case first != nil && (first.Target != e.Target || routing.SiteOf(first.Host) != routing.SiteOf(x.request.Host)):
 			return &failure.Endpoint
 		}
 	}

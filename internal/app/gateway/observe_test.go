@@ -181,7 +181,7 @@ func TestAnObservedRequestPassesWithoutAuthAndWithoutMemory(t *testing.T) {
 	defer release() // after a failure, the gateway's shutdown would wait for the held question
 	file := "max-buffer-memory: 1MB\n" + oneRoute("scope: 'auth:"+auth.URL+"', timeout: 1h"+observing)
 	g := newGateway(t, &redis.Options{Addr: newStore(t).Addr}, newExistingShop(t).URL, file)
-	g.firstRoute().authPatience = time.Millisecond
+	g.firstRoute().observer.AuthPatience = time.Millisecond
 	g.runPatiently()
 	v := verdictsOf(g)
 	g.pay("k").is(t, 200, "payment 1")

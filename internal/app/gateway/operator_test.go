@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 )
@@ -27,25 +26,6 @@ func TestMissingCredentialsGetAChallenge(t *testing.T) {
 	} {
 		g := startConfirming(t, store, s.URL, oneRoute(route))
 		require.Equal(t, want, g.pay("k").is(t, 401, "").header.Get("WWW-Authenticate"), route)
-	}
-}
-
-func TestALabelShowsNamesButNoCredentials(t *testing.T) {
-	t.Parallel()
-	shown := func(header, value string) bool {
-		rt := &route{Route: &settings.Route{CallerHeader: header}, secretCaller: secretHeader.MatchString(header)}
-		return rt.shownCaller(value) == value
-	}
-	for _, name := range []string{"ann", "acct_17", "Zoë", "ann.lee@example.com", "acme-corp", "ACME", "McDonald", "4711", "tenant42", "mickey"} {
-		require.True(t, shown("X-Account", name) && shown("X-Auth-Request-User", name), name)
-	}
-	for _, value := range []string{
-		"sk_live_abc", "my-secret", "9f86d081884c7d659a2feaa0c55ad015", "8e03978e-40d5-43e8-bc93-6894a57f9324", "dGhpcyBpcyBpdA==", "xK9mQ2vL", "eyJhbGci.eyJzdWIi.c2ln",
-	} {
-		require.False(t, shown("X-Account", value), value)
-	}
-	for _, header := range []string{"X-Api-Key", "Apikey", "X-Auth", "Private-Token", "X-Session-Id", "X-Password"} {
-		require.False(t, shown(header, "ann"), header)
 	}
 }
 

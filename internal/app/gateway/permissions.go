@@ -1,8 +1,13 @@
 package gateway
 
 import (
+	"context"
+	"errors"
 	"strings"
+	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/pointer"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -29,3 +34,22 @@ func (g *generation) checkPermissions() {
 		}
 	}
 }
+
+// CheckPointers returns an error if the store's user may not write the pointers that the routes of c need.
+func (g *Gateway) CheckPointers(ctx context.Context, c *settings.Gateway) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a store that is down must not delay the start for long
+	defer cancel()
+	checked := map[string]bool{}
+	for _, r := range c.Routes {
+		if r.HasPointers() && r.HasRecords() && !checked[r.Prefix] {
+			checked[r.Prefix] = true
+			if err := pointer.CheckPermission(ctx, r, g.store); err != nil {
+				return operation.Marked{Mark: ErrNoPointers, Err: err}
+			}
+		}
+	}
+	return nil
+}
+
+// ErrNoPointers is in the error of CheckPointers.
+var ErrNoPointers = errors.New("the store's user may not write pointers")

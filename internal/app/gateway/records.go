@@ -52,7 +52,7 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 	}
 	// The attempt's outcome does not show this if a reconciler resolves the operation at once.
 	if x, ok := ctx.Value(exchangeKey{}).(*exchange); ok && got.Kind == operation.Unknown {
-		x.metUnknown.Store(true)
+		x.pointing.metUnknown.Store(true)
 	}
 	return got, err
 }

@@ -1,8 +1,10 @@
 package gateway
 
 import (
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/routing/registry"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 // Registry is what requests and deliveries need of the gateway's entry in the registry of its store.
@@ -20,6 +22,20 @@ type Registry interface {
 }
 
 func (g *generation) storeFault() error { return g.registry.Fault(g.placed.Load()) }
+
+// checkStore must come before a request makes or reads a record. A request for a status makes none, and cannot say that
+// nothing has run.
+func (g *generation) checkStore(rt *route, asksStatus bool) error {
+	switch fault := g.storeFault(); {
+	case fault != nil && asksStatus:
+		return failure.Of(operation.Unavailable, fault)
+	case fault != nil:
+		return failure.Refusal(failure.NoStore, fault)
+	case !asksStatus:
+		g.noteRequest(rt)
+	}
+	return nil
+}
 
 // ReportUse returns the indexes of the routes that have had a request, for the registry.
 func (g *Gateway) ReportUse() []int { return g.current.Load().reportUse() }

@@ -56,12 +56,12 @@ func (g *Gateway) Go(work func()) {
 }
 
 // runCounted lets a stop know of the attempt.
-func (x *exchange) runCounted() attempt.Outcome {
-	counter := &x.g.earlyAttempts
-	if x.g.stopping.Err() != nil {
-		counter = &x.g.lateAttempts
+func (g *Gateway) runCounted(a *attempt.Attempt, body []byte) attempt.Outcome {
+	counter := &g.earlyAttempts
+	if g.stopping.Err() != nil {
+		counter = &g.lateAttempts
 	}
 	counter.Add(1)
 	defer counter.Add(-1)
-	return x.attempt.Run(x.shares.Body)
+	return a.Run(body)
 }

@@ -19,6 +19,10 @@ type Error struct {
 	Problem httpop.Problem
 	Outcome string // in the log and the metrics. Empty keeps the outcome of the operation
 	Reason  error  // may be nil
+
+	// The response gets this header, if it has a name. The name is canonical.
+	HeaderName   string
+	HeaderValues []string
 }
 
 // New returns an *Error.
@@ -33,6 +37,11 @@ func Refusal(p httpop.Problem, reason error) error { return New(p, "refused", re
 var outcomes = map[operation.Outcome]string{
 	operation.InProgress: "in-progress", operation.KeyReused: "conflict", operation.OutcomeUnknown: "unknown",
 	operation.Unavailable: "unavailable", operation.NotRecorded: "unrecorded", operation.OwnershipLost: "lost",
+}
+
+// RefusalWithHeader is Refusal for a response that needs a header, such as Www-Authenticate.
+func RefusalWithHeader(p httpop.Problem, reason error, name string, values ...string) error {
+	return &Error{p, "refused", reason, name, values}
 }
 
 // Of returns the error for an outcome of the store that is a problem.

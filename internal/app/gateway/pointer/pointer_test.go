@@ -2,7 +2,6 @@ package pointer
 
 import (
 	"encoding/base64"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
 func jwt(claims string) string {
@@ -21,10 +19,9 @@ func jwt(claims string) string {
 func TestTheNamesOfPointersNeverChange(t *testing.T) {
 	t.Parallel()
 	rt := &settings.Route{Prefix: "httpidem:", Service: "shop"}
-	c := &httpop.Claim{Name: httpop.Name{Fingerprint: "f"}, Request: &http.Request{}}
 	token := TokenIn(jwt(`{"sub":"ann","iss":"login","org_id":7,"exp":1}`))
-	require.Equal(t, "httpidem:sent:684f82acbe8ad75e30a19430", Of(rt, nil, c, "8e03978e-40d5-43e8-bc93-6894a57f9324", token).key)
-	require.Equal(t, "httpidem:sent:8e6f076594ee774f0deaebcc", Of(rt, nil, c, "order-7", token).key)
+	require.Equal(t, "httpidem:sent:684f82acbe8ad75e30a19430", keyOf(rt, nil, "8e03978e-40d5-43e8-bc93-6894a57f9324", "f", token))
+	require.Equal(t, "httpidem:sent:8e6f076594ee774f0deaebcc", keyOf(rt, nil, "order-7", "f", token))
 
 	id := strings.Repeat("f1", 32)
 	require.Equal(t, value("\x02"+strings.Repeat("\xf1", 32)), newValue(id, true)[:33])

@@ -1,4 +1,4 @@
-package gateway
+package judge
 
 import (
 	"cmp"
@@ -13,62 +13,61 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
-// identify sets the caller of x.
-func (x *exchange) identify() error {
-	if err := x.findCaller(); err != nil {
-		return x.refuseCaller(err)
-	}
-	return nil
-}
-
-func (x *exchange) findCaller() (err error) {
-	if x.route.Caller == nil {
+func (c *Case) findCaller() (err error) {
+	if c.route.Caller == nil {
 		return nil
 	}
-	r := x.request
-	if x.statusURL != nil { // an auth service may check a signature of the URL
+	r := c.request
+	if c.statusURL != nil { // an auth service may check a signature of the URL
 		r = new(*r)
-		r.URL = x.statusURL
+		r.URL = c.statusURL
 	}
-	if x.caller, err = x.route.Caller(r); err != nil {
+	if c.verdict.Caller, err = c.route.Caller(r); err != nil {
 		return err
 	}
-	return x.route.checkCaller(x.caller)
+	return c.route.checkCaller(c.verdict.Caller)
 }
 
-// refuseCaller returns the answer to a request whose caller is not known, or lets a guest pass.
-func (x *exchange) refuseCaller(err error) error {
-	rt := x.route
+// requireCaller refuses a request whose caller is not known, or lets a guest pass.
+func (c *Case) requireCaller() error {
+	rt, err := c.route, c.callerErr
+	if err == nil {
+		return nil
+	}
 	refused, isGuest := errors.AsType[*caller.Refusal](err)
 	header := cmp.Or(rt.CallerHeader, "Authorization")
 	readsHeader := !strings.HasPrefix(rt.Scope, "auth:") && !strings.HasPrefix(rt.Scope, "cookie:")
-	lacksHeader := readsHeader && strings.Join(x.request.Header[header], "") == ""
+	lacksHeader := readsHeader && strings.Join(c.request.Header[header], "") == ""
 	// Nobody has asked to protect this PUT or DELETE, and it may be a public one, such as that of a new password.
-	isPublic := rt.isUnlistedWrite(x.request) && (isGuest || lacksHeader)
-	if (isPublic || isGuest && rt.PassesGuests()) && x.statusURL == nil { // the service knows no status-path
-		return passage(reasonGuest)
+	isPublic := rt.isUnlistedWrite(c.request) && (isGuest || lacksHeader)
+	if (isPublic || isGuest && rt.PassesGuests()) && c.statusURL == nil { // the service knows no status-path
+		return c.pass(Guest)
 	}
 	// A client cannot answer a challenge if a proxy in front names the caller, or a cookie does. An auth service sends its own.
 	missing := lacksHeader && secretHeader.MatchString(header)
 	p := failure.NoCaller
+	var challenges []string
 	switch {
 	case errors.Is(err, caller.ErrUnavailable):
 		p = failure.NoAuth
 	case missing:
 		p = failure.Anonymous
-		x.response.Header().Set("WWW-Authenticate", challenge(header, false))
+		challenges = []string{challenge(header, false)}
 	case errors.Is(err, caller.ErrRejected):
 		p = failure.Rejected
-		x.response.Header().Set("WWW-Authenticate", challenge(header, x.request.Header[header] != nil))
+		challenges = []string{challenge(header, c.request.Header[header] != nil)}
 	}
 	if isGuest && strings.Join(refused.Challenges, "") != "" {
-		x.response.Header()["Www-Authenticate"] = refused.Challenges
+		challenges = refused.Challenges
 	}
-	return failure.Refusal(p, err)
+	if challenges == nil {
+		return failure.Refusal(p, err)
+	}
+	return failure.RefusalWithHeader(p, err, "Www-Authenticate", challenges...)
 }
 
 // checkCaller refuses a caller such as tenant:7:user:None, as the client libraries do.
-func (rt *route) checkCaller(name string) error {
+func (rt *Route) checkCaller(name string) error {
 	lost, missing := digest.LostCallerID(name)
 	if last := name[strings.LastIndexByte(name, ':')+1:]; slices.Contains(caller.MissingIDs, last) {
 		lost, missing = last, true
@@ -102,7 +101,7 @@ const nameWord = `(\pL\p{Ll}{0,13}|\p{Lu}{2,8}|\p{Lu}\p{Ll}{1,9}\p{Lu}\p{Ll}{3,9
 
 // shownCaller returns the caller for the label. A label is stored in the clear, and with the scope header:NAME
 // nothing says whether that header holds a name or an API key. When in doubt, the label has a digest.
-func (rt *route) shownCaller(caller string) string {
+func (rt *Route) shownCaller(caller string) string {
 	if rt.CallerHeader != "" && (rt.secretCaller || !plainName.MatchString(caller) || secretValue.MatchString(caller)) {
 		return "sha256:" + digest.OfCaller(caller)
 	}

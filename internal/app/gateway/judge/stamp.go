@@ -1,4 +1,4 @@
-package gateway
+package judge
 
 import (
 	"errors"
@@ -13,20 +13,20 @@ import (
 
 // This file keeps a stored response from the requests of another account, action or service.
 
-func (x *exchange) stamp() httpop.Stamp {
-	return httpop.StampOf(x.request.Header, x.route.ServiceName(), "")
+func (rt *Route) stampOf(r *http.Request) httpop.Stamp {
+	return httpop.StampOf(r.Header, rt.ServiceName(), "")
 }
 
-// checkStamp refuses a retry that may not get the response with this header.
-func (x *exchange) checkStamp(response http.Header) error {
-	return x.route.refuseDifferences(x.attempt.Stamp.Differences(httpop.StampIn(response)))
+// CheckStamp refuses a retry with this stamp if it may not get the response with this header.
+func (rt *Route) CheckStamp(own httpop.Stamp, response http.Header) error {
+	return rt.refuseDifferences(own.Differences(httpop.StampIn(response)))
 }
 
-// checkStatusStamp compares only the service and the accounts that the request for a status names. It is another
+// CheckStatusStamp compares only the service and the accounts that the request for a status names. It is another
 // request than the original one, so it has no action, and it may leave out an account.
-func (x *exchange) checkStatusStamp(response http.Header) error {
-	own := x.stamp()
-	return x.route.refuseDifferences(slices.DeleteFunc(own.Differences(httpop.StampIn(response)), func(part string) bool {
+func (rt *Route) CheckStatusStamp(r *http.Request, response http.Header) error {
+	own := rt.stampOf(r)
+	return rt.refuseDifferences(slices.DeleteFunc(own.Differences(httpop.StampIn(response)), func(part string) bool {
 		return !own.Has(part) || part != httpop.StampService && !httpop.NamesAccount(part)
 	}))
 }
@@ -38,7 +38,7 @@ var (
 )
 
 // refuseDifferences returns nil if compare-except lists all these parts of a stamp.
-func (rt *route) refuseDifferences(parts []string) error {
+func (rt *Route) refuseDifferences(parts []string) error {
 	parts = slices.DeleteFunc(parts, func(part string) bool { return slices.Contains(rt.StampExcept, part) })
 	if len(parts) == 0 {
 		return nil

@@ -1,0 +1,61 @@
+package judge
+
+import (
+	"bytes"
+	"fmt"
+	"mime"
+	"net/http"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
+	"github.com/hapaxkv/hapax/internal/clientkit/jsonscan"
+)
+
+// BytesToJudge returns how much the checks would read of a body of this length, which is -1 if unknown.
+func (rt *Route) BytesToJudge(length int64) int {
+	switch {
+	case length < 0:
+		return max(rt.MaxBodyBytes+1, maxOperationsBytes)
+	case length > int64(rt.MaxBodyBytes):
+		return maxOperationsBytes
+	}
+	return int(length)
+}
+
+// checkLength refuses a body over max-body. Any other body leaves the request, which then has its true length.
+func (c *Case) checkLength() error {
+	r := c.request
+	if max(r.ContentLength, int64(len(c.Body))) > int64(c.route.MaxBodyBytes) {
+		return c.route.refuseLongBody(r)
+	}
+	r.Body, r.ContentLength = http.NoBody, int64(len(c.Body)) // a reader would keep a prompt in memory until its stream ends
+	r.TransferEncoding, r.Trailer, c.verdict.HasBody = nil, nil, true
+	return nil
+}
+
+func (rt *Route) refuseLongBody(r *http.Request) error {
+	detail := fmt.Sprintf("The body may have at most %d bytes.", rt.MaxBodyBytes)
+	if rt.isUnlistedWrite(r) {
+		detail += " To upload more without protection, send Content-Length, or leave out the key."
+	}
+	return failure.Refusal(failure.TooLarge.With(detail), nil)
+}
+
+func (c *Case) checkDepth() error {
+	if tooDeep(c.request.Header, c.Body, c.route.MaxJSONDepth) {
+		return failure.Refusal(failure.Deep, nil)
+	}
+	return nil
+}
+
+// tooDeep judges only plain JSON in UTF-8. In a compressed body or another charset, any byte can look
+// like a bracket or a quote. NUL and ESC are the signs of UTF-16, UTF-32 and ISO 2022.
+func tooDeep(h http.Header, body []byte, limit int) bool {
+	kind, coding := strings.ToLower(h.Get("Content-Type")), strings.ToLower(strings.Join(h["Content-Encoding"], ","))
+	if !strings.Contains(kind, "json") || coding != "" && coding != "identity" || !jsonscan.DeeperThan(limit, body) {
+		return false
+	}
+	kind, _, _ = mime.ParseMediaType(kind) // it returns the type also if a parameter is malformed
+	return (strings.HasSuffix(kind, "/json") || strings.HasSuffix(kind, "+json")) && utf8.Valid(body) && !bytes.ContainsAny(body, "\x00\x1b")
+}

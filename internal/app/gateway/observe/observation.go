@@ -1,0 +1,168 @@
+package observe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/failure"
+	"github.com/hapaxkv/hapax/internal/app/gateway/judge"
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/gateway/watch"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+)
+
+// observationBytes is what an observation counts against max-buffer-memory without a long body. It can outlast its
+// request while it waits for an auth service, so max-requests does not limit it.
+const observationBytes = 64 << 10
+
+// Observation follows one request.
+type Observation struct {
+	route   *Route
+	request *http.Request // a copy without a body, which the judge may change
+	arrived time.Time
+	judged  chan struct{} // is closed when the verdict is reported
+
+	buffer       memory.Share
+	users        atomic.Int32 // of buffer
+	hasReadAhead bool         // the request is a user too, because it keeps the same bytes until the service has taken them
+	copied       *bodyCopy    // nil unless the body is copied while it passes
+
+	mu       sync.Mutex
+	ended    time.Time
+	answered bool
+	entered  []watch.Observed // what the watch has seen running
+}
+
+func newObservation(rt *Route, r *http.Request, arrived time.Time) *Observation {
+	o := &Observation{
+		route: rt, request: r.Clone(context.WithoutCancel(r.Context())), arrived: arrived, judged: make(chan struct{}),
+		buffer: memory.Share{Budget: rt.Buffers, Owner: rt.Owner},
+	}
+	o.request.Body = http.NoBody
+	o.users.Store(1)
+	return o
+}
+
+func (o *Observation) reserve(bodyBytes int) bool {
+	return o.buffer.GrowTo(context.Background(), memory.New, observationBytes+memory.CostOf(bodyBytes), 0)
+}
+
+func (o *Observation) release() {
+	if o.users.Add(-1) == 0 {
+		o.buffer.ShrinkTo(0)
+	}
+}
+
+func (o *Observation) await(ctx context.Context, patience time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	select {
+	case <-o.judged:
+	case <-ctx.Done():
+	}
+}
+
+// begin takes the copy of the body, or the reason why there is none.
+func (o *Observation) begin(body []byte, err error) {
+	if err != nil {
+		o.report(watch.Skipped, "cause", err.Error())
+		return
+	}
+	go func() {
+		ctx, cancel := context.WithCancel(o.request.Context())
+		defer cancel()
+		defer context.AfterFunc(o.route.Aborted, cancel)()
+		verdict, details := o.judge(o.request.WithContext(ctx), body)
+		o.report(verdict, details...)
+	}()
+}
+
+func (o *Observation) report(verdict watch.Verdict, details ...any) {
+	o.release()
+	o.route.report(o.request, verdict, details...)
+	close(o.judged)
+}
+
+func (o *Observation) judge(r *http.Request, body []byte) (verdict watch.Verdict, details []any) {
+	defer func() { // net/http would do this for a protected request, whose panic does not end the gateway either
+		if cause := recover(); cause != nil {
+			verdict, details = watch.Skipped, []any{"cause", upstream.WithoutQuotes(fmt.Sprint("panic: ", cause))}
+		}
+	}()
+	v := o.route.Judge(r, judge.Target{}, body)
+	switch f, refused := errors.AsType[*failure.Error](v.Err); {
+	case refused && o.route.Aborted.Err() != nil:
+		return watch.Skipped, []any{"cause", "the gateway has stopped"}
+	case refused:
+		return watch.Refused, []any{"cause", f.Problem.Name, "reason", upstream.WithoutQuotes(f.Error())}
+	case v.Kind == judge.Passes:
+		return watch.Passed, nil
+	}
+	verdict, distance := o.compare(&v)
+	switch details = []any{"operation", v.Name.ID}; verdict {
+	case watch.First:
+		return verdict, details
+	case watch.Refused:
+		details = append(details, "cause", httpop.KeyReused.Name)
+	}
+	return verdict, append(details, "distance", distance.Round(time.Millisecond).String())
+}
+
+// compare looks for an earlier request with the same record, and then for one with the same pointer.
+func (o *Observation) compare(v *judge.Verdict) (watch.Verdict, time.Duration) {
+	verdict, distance := o.enter(o.route.Prefix+v.Name.ID, v.Name.Fingerprint+o.comparedParts(v.Stamp))
+	if v.Pointer.Key == "" || verdict == watch.Refused {
+		return verdict, distance
+	}
+	if byPointer, since := o.enter(v.Pointer.Key, ""); verdict == watch.First {
+		return byPointer, since
+	}
+	return verdict, distance
+}
+
+// comparedParts returns a stamp without the service and without the headers of compare-except.
+func (o *Observation) comparedParts(s httpop.Stamp) string {
+	return strings.Join(slices.DeleteFunc(strings.Fields(string(s)), func(word string) bool {
+		part, _, _ := strings.Cut(word, "=")
+		return part == httpop.StampService || slices.Contains(o.route.StampExcept, part)
+	}), " ")
+}
+
+func (o *Observation) enter(name, content string) (watch.Verdict, time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	seen := watch.Observed{Name: name, Content: content, Retention: o.route.Retention, Arrived: o.arrived, Ended: o.ended, Answered: o.answered}
+	o.entered = append(o.entered, seen)
+	return o.route.Watch.Observe(seen)
+}
+
+// End takes the status of the response that the client has got from the service, or 0 if it has got none. Call it in the
+// request's handler, so that the watch knows of an answer before its client can send the request again.
+func (o *Observation) End(status int) {
+	isLost := status == 0 || status == http.StatusBadGateway || status == http.StatusGatewayTimeout // these are a proxy's, behind the gateway
+	o.noteEnd(!isLost)
+	if o.copied != nil {
+		o.copied.giveUp()
+	}
+	if o.hasReadAhead {
+		o.release()
+	}
+}
+
+func (o *Observation) noteEnd(answered bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.ended, o.answered = time.Now(), answered
+	for _, seen := range o.entered {
+		seen.Ended, seen.Answered = o.ended, answered
+		o.route.Watch.EndObserved(seen)
+	}
+}
