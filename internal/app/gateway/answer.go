@@ -157,3 +157,18 @@ func (x *exchange) answerStatus(key string) error {
 	}
 	return err
 }
+
+// storeEvent answers the sender of a verified event when the inbox has it.
+func (x *exchange) storeEvent() error {
+	switch duplicate, err := x.route.intake.Take(&x.claim, &x.event, x.shares.Body, &x.shares.WriteTurn); {
+	case err != nil:
+		return err
+	case duplicate:
+		x.outcome = "duplicate"
+		x.response.AcknowledgeAgain(x.event.Ack, x.claim.Profile)
+	default:
+		x.outcome = "stored"
+		x.response.Acknowledge(x.event.Ack)
+	}
+	return nil
+}

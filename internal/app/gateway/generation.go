@@ -179,6 +179,6 @@ func (rt *route) inherit(old *route) {
 // their work. The store keeps the two apart, as it does with two gateways.
 func (g *generation) startBackground() {
 	g.Go(g.inboxSet.Run)
-	g.Go(g.writeIntakeLogs)
+	g.Go(func() { g.intakeLogs.Run(g.retired, g.aborted, g.config.Routes) })
 	g.sweeper.Use(g.reconcilers)
 }

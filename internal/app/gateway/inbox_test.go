@@ -329,11 +329,6 @@ func TestTheAlertsSeeRefusalsAndSettingsThatMatchNothing(t *testing.T) {
 	require.Contains(t, metrics, `hapax_gateway_inbox_unmatched_setting{route="/",setting="order-by: body:$.data.customer"} 1`)
 }
 
-func TestALongEventGetsMoreTimeInTheStore(t *testing.T) {
-	require.Equal(t, 5*time.Second, storeTimeFor(1<<20, 5*time.Second))
-	require.Equal(t, 28*time.Second, storeTimeFor(47<<20, 5*time.Second))
-}
-
 func TestGitHubsEventOutlastsAnOutageOfTheService(t *testing.T) {
 	t.Parallel()
 	s, status := answering(t, http.StatusBadGateway)

@@ -116,7 +116,7 @@ func (x *exchange) judge() judge.Verdict {
 	return v
 }
 
-// take takes one step of a case, or returns the request's refusal.
+// take does what a case has asked for. Its error is the request's refusal.
 func (x *exchange) take(step judge.Step, c *judge.Case) (err error) {
 	switch step {
 	case judge.CheckStore:

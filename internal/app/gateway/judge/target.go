@@ -78,7 +78,7 @@ func (rt *Route) PassesAtOnce(r *http.Request, t Target) bool {
 	return !asksStatus && (rt.Observe || !rt.NeedsProtection(r))
 }
 
-// NeedsProtection ignores observe.
+// NeedsProtection reports whether the head of r shows that the route may protect it. It ignores observe.
 func (rt *Route) NeedsProtection(r *http.Request) bool {
 	if rt.WouldProtect(r.Method) {
 		return !rt.Optional || rt.mayHaveKey(r)
