@@ -37,6 +37,7 @@ type Table struct {
 	}
 	Keys  struct{ Refused, Warned, Accepted []string }
 	Hosts struct{ Refused, Replayed [][2]string }
+	Rules struct{ Rows []Rule }
 }
 
 // WithLostIDs returns each form with each of Go's words in place of $.

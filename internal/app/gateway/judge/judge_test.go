@@ -1,10 +1,12 @@
 package judge
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -35,7 +37,7 @@ func configOf(t *testing.T, routes ...string) *settings.Gateway {
 }
 
 // requestOf reads lines such as "POST /pay" and "Name: value". An empty line begins the body.
-func requestOf(text string) (*http.Request, []byte) {
+func requestOf(text string) *http.Request {
 	head, body, _ := strings.Cut(text, "\n\n")
 	lines := strings.Split(head, "\n")
 	method, target, _ := strings.Cut(lines[0], " ")
@@ -47,13 +49,14 @@ func requestOf(text string) (*http.Request, []byte) {
 	if r.Header.Get("Transfer-Encoding") != "" {
 		r.ContentLength = -1
 	}
-	CleanHeader(r, false, nil)
-	return r, []byte(body)
+	return r
 }
 
 // verdictOn does what the gateway does with a request. A request that passes at once has no reason.
-func verdictOn(c *settings.Gateway, text string) (*Route, Verdict) {
-	r, body := requestOf(text)
+func verdictOn(t *testing.T, c *settings.Gateway, r *http.Request) (*Route, Verdict) {
+	body, err := io.ReadAll(r.Body)
+	require.NoError(t, err)
+	CleanHeader(r, false, nil)
 	target, err := Locate(c, r)
 	if err != nil {
 		return nil, Verdict{Kind: Refused, Err: err}
@@ -155,7 +158,7 @@ func TestWhatARequestIs(t *testing.T) {
 		{github + ", challenge-methods: [GET]", "GET /", "no event"},
 		{github + ", challenge-methods: [GET]", "GET /\n\nbody", "wrong-method Allow POST, PUT, GET"},
 	} {
-		_, v := verdictOn(configOf(t, c.route), c.request)
+		_, v := verdictOn(t, configOf(t, c.route), requestOf(c.request))
 		assert.Equal(t, c.want, describe(v), "%s\n%s", c.route, c.request)
 	}
 }
@@ -178,12 +181,14 @@ func TestWhichStepsACaseAsksFor(t *testing.T) {
 		{perUser + ", status-path: /ops", "GET /ops/k" + ann, []Step{SetOwner, CheckStore, TakePlace}},
 		{github, "POST /" + signed("{}"), []Step{CheckStore, SetOwner, ReadBody, TakePlace}},
 	} {
-		r, body := requestOf(c.request)
+		r := requestOf(c.request)
+		body, err := io.ReadAll(r.Body)
+		require.NoError(t, err)
 		target, err := Locate(configOf(t, c.route), r)
 		require.NoError(t, err)
 		var asked []Step
 		open := NewRoute(target.Route, nil).Open(r, target)
-		open.Preview, open.Body = strings.NewReader(string(body)), body
+		open.Preview, open.Body = bytes.NewReader(body), body
 		for step := open.Next(); step != Done; step = open.Next() {
 			asked = append(asked, step)
 		}
@@ -214,8 +219,8 @@ func TestWhatTwoOperationsShare(t *testing.T) {
 		{"scope: authorization, other-credentials: run", old + uuid, renewed + uuid, "fingerprint stamp"},
 	} {
 		config := configOf(t, c.route)
-		_, a := verdictOn(config, pay+c.first)
-		_, b := verdictOn(config, pay+c.second)
+		_, a := verdictOn(t, config, requestOf(pay+c.first))
+		_, b := verdictOn(t, config, requestOf(pay+c.second))
 		require.Equal(t, []Kind{Operation, Operation}, []Kind{a.Kind, b.Kind}, c)
 		var shared []string
 		for _, part := range [][3]string{
