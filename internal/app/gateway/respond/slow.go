@@ -12,7 +12,8 @@ import (
 
 var errTooSlow = errors.New("the client reads slowly, and neither memory nor a temporary file is free for its response")
 
-// departing is the part of a response that the client has not got yet.
+// departing is the part of a response that the client has not got yet. Memory does not wait for a slow client (E6), so
+// after memory.SlowAfter this part moves to a temporary file.
 type departing struct {
 	mu   sync.Mutex
 	rest io.Reader // nil after the end
