@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 const (
@@ -58,6 +60,7 @@ func TestABrowsersOwnPreflightCountsBehindAProxyThatDropsThePort(t *testing.T) {
 }
 
 func TestANavigationGetsTheErrorPage(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "error.html")
 	require.NoError(t, os.WriteFile(file, []byte("<p class={error}>Désolé: {error} {other}"), 0o600))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 var megabyte = strings.Repeat("x", 1<<20)
@@ -134,6 +135,7 @@ func TestSmallRequestsNeedNoBudget(t *testing.T) {
 }
 
 func TestAHungServiceLeavesAShareToOthers(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	for _, c := range []struct {
 		limit, body     string

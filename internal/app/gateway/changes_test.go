@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/testkit/testsender"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // effect is what becomes of a retry: as the gateway announces it, as the manual says it, and as the test sees it.
@@ -54,6 +55,7 @@ func (g *running) confirm(s *service, file string) string {
 }
 
 func TestEachChangeHasTheEffectThatTheWarningAndTheManualName(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	auth := newService(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Hapax-Caller", "ann")

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 const shop, app, stranger = "https://shop.example", "https://app.example", "https://stranger.example"
@@ -59,6 +61,7 @@ func TestErrorsAndReplaysAreSharedWithAllowedOrigins(t *testing.T) {
 }
 
 func TestAPreflightCountsWhileTheServiceIsDown(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	s := corsService(t)
 	g := start(t, s, oneRoute(shared))

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // outage is a store whose renewals fail from begin until end.
@@ -117,6 +118,7 @@ const receipt = "HTTP/1.1 100 Continue\r\n\r\n"
 
 // In each answer, the lease returns at the bar.
 func TestABodyThatIsHeldBackNeverFollowsAnError(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	const stored, freed, unknown = "late", "again", "#outcome-unknown"
 	const rest = "Content-Length: 4\r\n\r\nla|te"

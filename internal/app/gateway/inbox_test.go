@@ -23,6 +23,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 const withInbox = githubInbox + ", retry-delay: 10ms"
@@ -160,6 +161,7 @@ func TestARequestThatNeedsTheAnswerIsNotStored(t *testing.T) {
 }
 
 func TestDeadLettersAndReplays(t *testing.T) {
+	testsize.Slow(t)
 	s, status := answering(t, http.StatusTemporaryRedirect)
 	g := start(t, s, "admin: 127.0.0.1:0\n"+oneRoute(withInbox+", retry-for: 20ms"))
 	g.accepts("long")
@@ -183,6 +185,7 @@ func TestDeadLettersAndReplays(t *testing.T) {
 }
 
 func TestABacklogWaitsForItsServiceInOrder(t *testing.T) {
+	testsize.Slow(t)
 	var mu sync.Mutex
 	var got []string
 	s := unstartedService(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -242,6 +245,7 @@ func TestAGatewayDoesNotStartOnAStoreThatEvictsEvents(t *testing.T) {
 }
 
 func TestARouteChangesBetweenBothWays(t *testing.T) {
+	testsize.Slow(t)
 	s, store := newService(t, nil), newStore(t)
 	direct := startOn(t, store, s.URL, oneRoute(github))
 	direct.hook("before").is(t, http.StatusCreated, "run 1")

@@ -265,6 +265,7 @@ func TestNobodyJoinsAfterALostLease(t *testing.T) {
 }
 
 func TestAFollowerGoesWhenItStallsButNotInASilence(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	s := newGenerator(t)
 	g := start(t, s.service, "client-timeout: 1s\n"+oneRoute(joinable+", max-response: 4032KB"))

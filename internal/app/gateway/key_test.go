@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 const (
@@ -80,6 +82,7 @@ func TestNewFieldsNeedAConfirmationAndChangeNoOtherRecord(t *testing.T) {
 }
 
 func TestAKeyThatAnOptionalRouteDoesNotReadCausesOneWarning(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	const optional = byUser + ", optional: true, "
 	g := start(t, repeater(t), "admin: 127.0.0.1:0\n"+fileOf(optional+"key-from: 'body:v.id'", optional+"path: /q, key-from: 'query:id'", optional+"path: /h"))

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 const shared = "scope: shared"
@@ -113,6 +115,7 @@ func TestAReplayHasAllHeadersButCookies(t *testing.T) {
 }
 
 func TestARequestThatWasNotSentRunsLater(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	store, s := newStore(t), newService(t, nil)
 	startOn(t, store, strings.Replace(s.URL, "http", "https", 1), oneRoute(shared)).pay("k").is(t, 502, "upstream-unreachable")

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // clientTimeout is the default of client-timeout.
@@ -100,6 +102,7 @@ func TestLimitsOfRequestsAtATime(t *testing.T) {
 }
 
 func TestTheQuotaCountsNewKeysOfACallerAtAllGateways(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	const quota = 203 // gateways take 2 at a time, and the last one alone
 	store, s := newStore(t, "--appendfsync", "no"), newService(t, nil)
@@ -116,6 +119,7 @@ func TestTheQuotaCountsNewKeysOfACallerAtAllGateways(t *testing.T) {
 }
 
 func TestNothingRunsUnprotectedWhileTheStoreIsDown(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	store, s := newStore(t), newService(t, nil)
 	g := startOn(t, store, s.URL, `

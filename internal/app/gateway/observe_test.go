@@ -16,6 +16,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 const observing = ", observe: true"
@@ -240,6 +241,7 @@ func TestAnObservedQuestionUndoesNoChangeOfTheSession(t *testing.T) {
 }
 
 func TestAnObservedRequestWhoseClientWaitsIsNotReadAhead(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	s := newService(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Connection", "close") // otherwise net/http would read the body first

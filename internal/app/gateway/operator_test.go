@@ -12,6 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 func TestMissingCredentialsGetAChallenge(t *testing.T) {
@@ -42,6 +43,7 @@ func TestAnOperatorFindsAHiddenCaller(t *testing.T) {
 }
 
 func TestAFullStoreShows(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	g := startOn(t, newStore(t, "--maxmemory", "200000"), newService(t, nil).URL, "admin: 127.0.0.1:0\n"+oneRoute(shared))
 	admin := g.logged(`admin=(\S+)`)

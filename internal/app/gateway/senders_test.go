@@ -20,6 +20,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/testkit/testsender"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 func (g *running) receive(r testsender.Request) answer { return answerOf(g.client.Do(r.To(g.url))) }
@@ -94,6 +95,7 @@ func TestTheInboxStoresNoToken(t *testing.T) {
 }
 
 func TestSNSWaitsForItsCertificate(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	certificate := testsender.Certify("sns.amazonaws.com", testsender.RSA(), nil, false).PEM()
 	var up atomic.Bool

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 func TestAPutOrDeleteWithAKeyRunsOnce(t *testing.T) {
@@ -40,6 +42,7 @@ func TestAPutOrDeleteWithAKeyRunsOnce(t *testing.T) {
 
 // The field may be the id of a resource. If it counted as a key, each update but the first would be lost or refused.
 func TestWithKeyFromAPutOrDeletePassesAndWarnsOnce(t *testing.T) {
+	testsize.Slow(t)
 	t.Parallel()
 	s := newService(t, nil)
 	const byQuery = shared + ", key-from: 'query:id'"
