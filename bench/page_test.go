@@ -57,7 +57,7 @@ func TestPageNamesTheReleaseAndTheCPUOfEachRow(t *testing.T) {
 
 // Without ONLY, exactly the rows of the page are measured.
 func TestRowsOfThePage(t *testing.T) {
-	r := &run{options: options{keys: 1000}}
+	r := &run{keys: 1000}
 	var got, want []string
 	for _, g := range allGroups(r.options) {
 		rows := slices.Clone(g.rows)

@@ -32,7 +32,7 @@ func TestSettleWaitsForTheResultsOfBothBuilds(t *testing.T) {
 			}
 		}()
 		_, port, _ := net.SplitHostPort(l.Addr().String())
-		p := &process{contender: contender{name: name}, port: port, pid: os.Getpid(), dir: t.TempDir()}
+		p := &process{name: name, port: port, pid: os.Getpid(), dir: t.TempDir()}
 		if _, err := p.settle(options{seconds: 0.001}); err != nil || answers.Load() <= busyAnswers {
 			t.Errorf("%s is at rest after %d answers: %v", name, answers.Load(), err)
 		}

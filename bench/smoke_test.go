@@ -206,7 +206,7 @@ func TestWants(t *testing.T) {
 		"": {true, false}, "get p16": {true, false}, "off: GET": {true, false}, "scripts": {false, false},
 		"imp": {false, true}, "import: GET P16": {false, true}, "port": {false, false}, "import: SET": {false, false},
 	} {
-		r := &run{options: options{only: only}}
+		r := &run{only: only}
 		if got := [2]bool{r.wants(plain, row{name: "GET P16"}), r.wants(long, row{name: "GET P16"})}; got != want {
 			t.Errorf("%q: %v, want %v", only, got, want)
 		}

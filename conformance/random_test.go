@@ -131,9 +131,7 @@ func (w *world) run() {
 func (w *world) deliver(key string) {
 	var call sync.WaitGroup
 	defer call.Wait()
-	call.Add(1)
-	go func() {
-		defer call.Done()
+	call.Go(func() {
 		defer func() { _ = recover() }()
 		ctx, cancel := context.WithTimeout(w.Context(), randomLease+w.upTo(10*randomLease))
 		defer cancel()
@@ -146,7 +144,7 @@ func (w *world) deliver(key string) {
 		if outcome.Done() {
 			w.done(key, outcome, began, err)
 		}
-	}()
+	})
 }
 
 func (w *world) handle(ctx context.Context, key string, c dedup.Claim) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"runtime"
 	"strings"
@@ -20,7 +21,7 @@ import (
 )
 
 func init() {
-	for name, check := range map[string]func(*testing.T, *bed){
+	maps.Copy(behaviours, map[string]func(*testing.T, *bed){
 		"first and repeat":            firstAndRepeat,
 		"another payload":             anotherPayload,
 		"in progress":                 inProgress,
@@ -47,9 +48,7 @@ func init() {
 		"only new keys are admitted":  onlyNewKeysAreAdmitted,
 		"any label":                   anyLabel,
 		"the operation's id":          operationInContext,
-	} {
-		behaviours[name] = check
-	}
+	})
 }
 
 func firstAndRepeat(t *testing.T, b *bed) {

@@ -5,6 +5,8 @@ cd "$(dirname "$0")/.."
 tool=(go tool "-modfile=$PWD/tools/go.mod")
 # nomsgpack halves the code of Gin.
 tags=integration,prove,rust,dotnet,llama,nuget,artefacts,nomsgpack
+# A strings.Builder adds lines, and the strings that we build in loops are short.
+fixes=(-tags "$tags" -stringsbuilder=false)
 
 unformatted=$(git ls-files --cached --others --exclude-standard '*.go' | xargs "${tool[@]}" goimports -local github.com/hapaxkv/hapax -l)
 if [ -n "$unformatted" ]; then
@@ -19,8 +21,8 @@ for module in $(git ls-files --cached --others --exclude-standard go.mod '*/go.m
 		cd "$module"
 		go mod tidy -diff
 		go vet -tags "$tags" ./...
-		if ! go fix -diff -tags "$tags" ./...; then
-			echo "Go has a simpler form for this code. In $module, run: go fix -tags $tags ./..." >&2
+		if ! go fix -diff "${fixes[@]}" ./...; then
+			echo "Go has a simpler form for this code. In $module, run: go fix ${fixes[*]} ./..." >&2
 			exit 1
 		fi
 		"${tool[@]}" staticcheck -tags "$tags" ./...

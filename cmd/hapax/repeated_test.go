@@ -17,7 +17,7 @@ func TestRepeatedFiltersOfEventsAllCount(t *testing.T) {
 	s, err := selection(nil)
 	require.NoError(t, err)
 	matches := func(kind, url, id string, status int) bool {
-		return s.Matches(inbox.Entry{Summary: inbox.Summary{Type: kind, URL: url, SenderID: id}, Progress: inbox.Progress{}.With(inbox.Attempt{Status: status})})
+		return s.Matches(inbox.Entry{Type: kind, URL: url, SenderID: id, Progress: inbox.Progress{}.With(inbox.Attempt{Status: status})})
 	}
 	require.True(t, matches("a", "/a", "1", 500))
 	require.True(t, matches("b", "/b", "2", 404))

@@ -39,7 +39,7 @@ func sharedBrowser(t *testing.T) (window func(*testing.T) browser) {
 		program = testserver.Need(t, "chromium")
 	}
 	options := []chromedp.ExecAllocatorOption{chromedp.ExecPath(program), chromedp.Flag("no-sandbox", os.Geteuid() == 0), chromedp.StartTimeout(harness.StartTimeout)}
-	for _, flag := range strings.Fields("headless disable-gpu disable-quic no-first-run disable-background-networking " +
+	for flag := range strings.FieldsSeq("headless disable-gpu disable-quic no-first-run disable-background-networking " +
 		"disable-component-update disable-sync disable-dev-shm-usage hide-scrollbars") {
 		options = append(options, chromedp.Flag(flag, true))
 	}

@@ -311,7 +311,7 @@ func (s *Server) Memory(line string) int64 {
 	if err != nil {
 		s.T.Skipf("no /proc here to read the server's memory from: %v", err)
 	}
-	for _, l := range strings.Split(string(status), "\n") {
+	for l := range strings.SplitSeq(string(status), "\n") {
 		if rest, ok := strings.CutPrefix(l, line+":"); ok {
 			kb, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
 			if err != nil {

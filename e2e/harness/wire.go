@@ -92,7 +92,7 @@ func (w *Wire) Closed() string {
 func (w *Wire) Info(field string) string {
 	w.T.Helper()
 	w.Send(Encode("INFO", "everything"))
-	for _, line := range strings.Split(string(w.Reply().Text), "\r\n") {
+	for line := range strings.SplitSeq(string(w.Reply().Text), "\r\n") {
 		if value, ok := strings.CutPrefix(line, field+":"); ok {
 			return value
 		}

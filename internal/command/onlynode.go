@@ -31,7 +31,7 @@ func (c *Ctx) View() ClusterView {
 		reached = "127.0.0.1"
 	}
 	return ClusterView{
-		Role: Role{Slots: true, Serving: true}, ID: n.ID, Self: n.ID, Leader: n.ID,
+		Slots: true, Serving: true, ID: n.ID, Self: n.ID, Leader: n.ID,
 		Nodes: []ClusterNode{{ID: n.ID, Host: cmp.Or(n.Host, reached), Port: n.Port, TLSPort: n.TLSPort, Voter: true, Up: true}},
 	}
 }

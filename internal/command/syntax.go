@@ -228,7 +228,7 @@ var argKinds = map[string]string{
 }
 
 func init() {
-	for _, name := range strings.Fields("seconds milliseconds count cursor index index1 index2 db destination-db " +
+	for name := range strings.FieldsSeq("seconds milliseconds count cursor index index1 index2 db destination-db " +
 		"ttl-ms limit window-ms lease-ms retain-ms grace-ms cost increment decrement start end offset protover version client-id numreplicas " +
 		"numlocal timeout min-match-len maxage numkeys integer ifdeq-digest ifdne-digest bit timeout-ms weight") {
 		argKinds[name] = "integer"

@@ -22,11 +22,11 @@ type Log struct {
 // LogFrom returns the log that a start reads after one of Bases.
 func (v *Version) LogFrom(base *SnapshotRef) *Log {
 	m := v.Assumed()
-	l := &Log{Options: wal.Options{
+	l := &Log{
 		FS: v.FS, Dir: path.Join(v.Dir, WALDir), FirstLSN: 1, FirstSegment: m.FirstSegment, LogID: m.LogID,
 		ReachLSN:  m.ReachLSN,
 		MustExist: m.LogID != 0,
-	}}
+	}
 	switch {
 	case base != nil && base.Entry != nil:
 		l.FirstLSN, l.after = base.Entry.Position, &base.Entry.Point

@@ -20,22 +20,18 @@ import (
 var fixtures = map[string]Manifest{
 	"v2/joined": {FirstSegment: 1, Identity: Identity{1, 1<<64 - 1}},
 	"v2/two": {LogID: 7, FirstSegment: 18, ReachLSN: 5000, ReachT: 1_800_000_000_123, Identity: Identity{0x0123456789abcdef, 2}, Snapshots: []SnapshotRef{
-		{ID: 1<<16 | 2, LastLSN: 900, SizeBytes: 720, Entry: &Entry{Position: 4000, Meta: replica.Meta{
-			Point: replica.Point{Index: 70, Term: 3, LSN: 900},
-			Roster: replica.Roster{
-				Conf: &pb.ConfState{Voters: []uint64{2, 3}, Learners: []uint64{1<<64 - 1}, VotersOutgoing: []uint64{4}, AutoLeave: new(bool)},
-				Members: []replica.Member{
-					{ID: 2, Bus: "10.0.0.2:16379", Host: "10.0.0.2", Port: 6379}, {ID: 3, Bus: "c:16379", Host: "c", Port: 6379},
-					{ID: 1<<64 - 1, Bus: "[::1]:7000", Host: "::1", Port: 7},
-				},
-				Removed: []uint64{5, 6},
+		{ID: 1<<16 | 2, LastLSN: 900, SizeBytes: 720, Entry: &Entry{Position: 4000,
+			Index: 70, Term: 3, LSN: 900,
+			Conf: &pb.ConfState{Voters: []uint64{2, 3}, Learners: []uint64{1<<64 - 1}, VotersOutgoing: []uint64{4}, AutoLeave: new(bool)},
+			Members: []replica.Member{
+				{ID: 2, Bus: "10.0.0.2:16379", Host: "10.0.0.2", Port: 6379}, {ID: 3, Bus: "c:16379", Host: "c", Port: 6379},
+				{ID: 1<<64 - 1, Bus: "[::1]:7000", Host: "::1", Port: 7},
 			},
-			LastT: 1_800_000_000_000, ID: 1<<16 | 2, SizeBytes: 720,
-		}}},
-		{ID: 1, LastLSN: 0, SizeBytes: 413, Entry: &Entry{Position: 1, Meta: replica.Meta{
-			Point: replica.Point{Index: 1, Term: 1}, Roster: replica.Roster{Conf: &pb.ConfState{Voters: []uint64{2}}},
-			ID: 1, SizeBytes: 413,
-		}}},
+			Removed: []uint64{5, 6},
+			LastT:   1_800_000_000_000, ID: 1<<16 | 2, SizeBytes: 720}},
+		{ID: 1, LastLSN: 0, SizeBytes: 413, Entry: &Entry{Position: 1,
+			Index: 1, Term: 1, Conf: &pb.ConfState{Voters: []uint64{2}},
+			ID: 1, SizeBytes: 413}},
 	}},
 
 	"v1/new":   {FirstSegment: 1},

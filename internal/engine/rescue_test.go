@@ -78,7 +78,7 @@ func TestAShortRescueLeavesOutOnlyResults(t *testing.T) {
 			w.put(0, "plain", long+"plain", 0)
 			whole = []string{
 				long + "plain",
-				w.putRecord("open", claim.Record{State: claim.Claimed, Options: claim.Options{Label: []byte(long)}}),
+				w.putRecord("open", claim.Record{State: claim.Claimed, Label: []byte(long)}),
 				w.putRecord("shorter than a placeholder", claim.Record{State: claim.Accepted}),
 				w.putRecord("hapax-inbox:{/hook}1a0", claim.Record{State: claim.Accepted, HasResult: true, Result: []byte(long)}),
 			}
@@ -159,7 +159,7 @@ func TestAMarkerThatDoesNotFitIsCreatedAtClose(t *testing.T) {
 func TestAShortRescueKeepsErasedRecordsWhole(t *testing.T) {
 	t.Parallel()
 	erased := func(letter byte) claim.Record {
-		return claim.Record{State: claim.Accepted, Options: claim.Options{Fingerprint: bytes.Repeat([]byte{letter}, claim.MaxFingerprintBytes)}}
+		return claim.Record{State: claim.Accepted, Fingerprint: bytes.Repeat([]byte{letter}, claim.MaxFingerprintBytes)}
 	}
 	var onDisk, inMemory string
 	w, dir := worldToRescue(t, func(w *world) {

@@ -24,7 +24,7 @@ func labelled(label string) string {
 
 // stepFor begins a step of a search for the label "wanted".
 func (w *world) stepFor(cursor uint64, count int, nowMilli int64) *search.Step {
-	q := search.Query{Filter: search.Filter{Words: [][]byte{[]byte("wanted")}}, Kind: results.Idem, Cursor: cursor, Count: count}
+	q := search.Query{Words: [][]byte{[]byte("wanted")}, Kind: results.Idem, Cursor: cursor, Count: count}
 	return w.eng.Searches.Begin(q, 0, nowMilli)
 }
 

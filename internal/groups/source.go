@@ -75,7 +75,7 @@ func (l *leader) beginMove(o *order, slots slotmap.Range, to slotmap.ID) {
 		l.moves++
 		id := slotmap.MoveID{From: s.Self, Life: l.self().Life, Term: l.term, Count: l.moves}
 		l.source = &source{
-			Move:  slotmap.Move{ID: id, To: to, Slots: slots, Epoch: s.Runs.Within(slots).Epoch() + 1},
+			ID: id, To: to, Slots: slots, Epoch: s.Runs.Within(slots).Epoch() + 1,
 			order: o, export: tx.Export(slots), offer: offer{load.MemoryBytes, load.SizeBytes, settings},
 			beganT: l.nowMilli, heardNano: l.nowNano,
 		}

@@ -1,5 +1,7 @@
 package lua
 
+import "slices"
+
 // store puts a value somewhere.
 type store func(r *registers, v Value)
 
@@ -24,8 +26,8 @@ func (c *compiler) assign(s *assignStatement) node {
 	evaluate := sequence(steps)
 	return func(r *registers) Value {
 		evaluate(r)
-		for i := len(stores) - 1; i >= 0; i-- {
-			stores[i](r, r[uint8(first+i)])
+		for i, store := range slices.Backward(stores) {
+			store(r, r[uint8(first+i)])
 		}
 		return next
 	}

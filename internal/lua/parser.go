@@ -1,6 +1,9 @@
 package lua
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Limits of Lua 5.1 for one function.
 const (
@@ -120,9 +123,9 @@ func (p *parser) resolve(line int) expression {
 }
 
 func (f *function) local(name string) *variable {
-	for i := len(f.visible) - 1; i >= 0; i-- {
-		if f.visible[i].name == name {
-			return f.visible[i]
+	for _, v := range slices.Backward(f.visible) {
+		if v.name == name {
+			return v
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ func (s *subscriber) Deliver(_ hub.Kind, channel, _ []byte) { s.heard += string(
 func TestMessagesWaitWithinLimits(t *testing.T) {
 	store := shard.NewStore(shard.Options{})
 	defer store.Close()
-	g := replica.New(replica.Options{Store: store}, replica.Meta{Point: replica.Point{LSN: 5}}, replica.Point{})
+	g := replica.New(replica.Options{Store: store}, replica.Meta{LSN: 5}, replica.Point{})
 	for _, limit := range []string{"time", "memory"} {
 		source, srv := clock.NewManual(1), &subscriber{}
 		n := &Node{o: Options{TimeoutMilli: 1000, Clock: clock.New(source, nil)}, srv: srv}

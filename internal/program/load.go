@@ -90,8 +90,7 @@ type configError struct {
 
 func printProblems(w io.Writer, err error) {
 	fmt.Fprintf(w, "*** FATAL CONFIG ERROR (Hapax %s) ***\n%v\n", version, err)
-	var found configError
-	if errors.As(err, &found) {
+	if found, ok := errors.AsType[configError](err); ok {
 		for _, warning := range found.warnings {
 			fmt.Fprintf(w, "warning: %s\n", warning)
 		}

@@ -28,7 +28,7 @@ func newLoneLeader(t *testing.T) *loneLeader {
 	l, fs := &loneLeader{}, vfstest.NewMem()
 	log, _, err := wal.Open(wal.Options{FS: fs, Dir: "wal", SegmentBytes: 1 << 20, Policy: journal.Always, Inline: true}, nil, nil)
 	require.NoError(t, err)
-	start := Meta{Point: Point{Index: 1, Term: 1}, Roster: Roster{Conf: &pb.ConfState{Voters: []uint64{1, 2, 3}}}}
+	start := Meta{Index: 1, Term: 1, Conf: &pb.ConfState{Voters: []uint64{1, 2, 3}}}
 	l.Group = New(Options{
 		ID: 1, FS: fs, Dir: "wal", Clock: clock.New(clock.NewManual(1), nil), Store: newGroup(t).o.Store, Host: leaderHost{}, Inline: true,
 		Send: func(messages []*pb.Message) { l.sent = append(l.sent, messages...) }, TickNano: 1e8, BacklogBytes: 1 << 20, TermsFile: "terms", Logf: t.Logf,

@@ -60,8 +60,8 @@ func TestOldChangeOfMembersAfterASnapshot(t *testing.T) {
 func TestElectedLeaderMakesASnapshotBeforeItServes(t *testing.T) {
 	g := newGroup(t)
 	g.o.ID = 1
-	g.Offer(Meta{Roster: Roster{Conf: &pb.ConfState{Voters: []uint64{1, 2}}}})
-	g.members.begin(Meta{Roster: Roster{Conf: &pb.ConfState{Voters: []uint64{1, 2}, Learners: []uint64{3}}}})
+	g.Offer(Meta{Conf: &pb.ConfState{Voters: []uint64{1, 2}}})
+	g.members.begin(Meta{Conf: &pb.ConfState{Voters: []uint64{1, 2}, Learners: []uint64{3}}})
 	require.False(t, g.NeedsSnapshot())
 	g.ready(raft.Ready{SoftState: &raft.SoftState{Lead: 1, RaftState: raft.StateLeader}}, nil)
 	require.True(t, g.NeedsSnapshot())

@@ -45,7 +45,7 @@ func liveCluster(t *testing.T) (nodes [3]*liveNode) {
 			to.post.ring()
 		}
 	}
-	start := Meta{Point: Point{Index: 1, Term: 1}, Roster: Roster{Conf: &pb.ConfState{Voters: []uint64{1, 2, 3}}}}
+	start := Meta{Index: 1, Term: 1, Conf: &pb.ConfState{Voters: []uint64{1, 2, 3}}}
 	for i := range nodes {
 		n := &liveNode{t: t, fs: vfstest.NewFaulty(vfstest.NewMem()), news: newBell(), post: newBell()}
 		log, _, err := wal.Open(wal.Options{FS: n.fs, Dir: "wal", SegmentBytes: 1 << 20, Policy: journal.Always, Inline: true}, nil, nil)

@@ -308,7 +308,7 @@ func (l *lab) clientSizes() []map[string]int {
 			continue
 		}
 		c := map[string]int{}
-		for _, field := range strings.Fields(line) {
+		for field := range strings.FieldsSeq(line) {
 			name, value, _ := strings.Cut(field, "=")
 			c[name], _ = strconv.Atoi(value)
 		}

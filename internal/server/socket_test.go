@@ -385,7 +385,7 @@ func TestForeignProtocols(t *testing.T) {
 			_, _ = io.WriteString(p.Conn, sent)
 			_ = p.Conn.(*net.TCPConn).CloseWrite()
 			rest, _ := io.ReadAll(p.r)
-			for _, line := range strings.Split(strings.TrimSuffix(string(rest), "\r\n"), "\r\n") {
+			for line := range strings.SplitSeq(strings.TrimSuffix(string(rest), "\r\n"), "\r\n") {
 				require.True(t, line == "" || line[0] == '-', "%s: %q", name, line)
 			}
 		}

@@ -209,8 +209,7 @@ func (ex *Executor) room(bytes int64, grows bool) error {
 		*granted = grantBytes
 		return nil
 	}
-	var space *journal.SpaceError
-	if !errors.As(err, &space) {
+	if _, ok := errors.AsType[*journal.SpaceError](err); !ok {
 		return nil // the log failed: no more replies are sent (I8)
 	}
 	err = command.Error("MISCONF Errors writing to the AOF file: " + err.Error())

@@ -20,7 +20,7 @@ func TestShardChannelsEndWithTheirSlot(t *testing.T) {
 
 	nodes := []slotmap.Node{{}}
 	state := &slotmap.State{Version: slotmap.Version, Self: 1, Groups: []slotmap.Group{{ID: 1, Nodes: nodes}, {ID: 2, Nodes: nodes}}, Runs: slotmap.Runs{
-		{Range: slotmap.Range{Last: 9999}, Owner: 1, Held: true}, {Range: slotmap.Range{First: 10000, Last: 16383}, Owner: 2},
+		{Last: 9999, Owner: 1, Held: true}, {First: 10000, Last: 16383, Owner: 2},
 	}}
 	require.NoError(t, l.Engine.Store.Apply(1, &op.Op{Code: op.Slots, Value: state.Encode()}))
 	l.endShardChannels()

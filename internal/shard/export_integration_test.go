@@ -17,7 +17,7 @@ import (
 
 func importing(slots slotmap.Range) *slotmap.State {
 	s := holding()
-	s.Import = &slotmap.Import{Move: slotmap.Move{ID: slotmap.MoveID{From: 2}, To: 1, Slots: slots}}
+	s.Import = &slotmap.Import{ID: slotmap.MoveID{From: 2}, To: 1, Slots: slots}
 	return s
 }
 

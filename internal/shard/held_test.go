@@ -26,7 +26,7 @@ func TestUnknownClaimsAreCounted(t *testing.T) {
 	for range 300 {
 		for range 10 {
 			record := claim.Record{State: claim.Claimed, RetainMilli: 1, Fence: 1, MomentMilli: now + r.Int64N(9000),
-				Options: claim.Options{Hold: r.IntN(4) > 0, Label: []byte("label")}}
+				Hold: r.IntN(4) > 0, Label: []byte("label")}
 			deadline := now + 1 + r.Int64N(30_000)
 			with(tx, now, r.IntN(2), fmt.Sprint(r.IntN(50)), func(k *Key) {
 				switch r.IntN(8) {

@@ -13,7 +13,7 @@ import (
 )
 
 func dedupRecord(state claim.State) string {
-	return string(claim.Append(nil, &claim.Record{State: state, RetainMilli: 1, Fence: 1, Options: claim.Options{Hold: true}}))
+	return string(claim.Append(nil, &claim.Record{State: state, RetainMilli: 1, Fence: 1, Hold: true}))
 }
 
 // openKeys runs a whole ScanOpen, and calls between after each call.

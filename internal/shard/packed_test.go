@@ -37,7 +37,7 @@ func runKey(n int) string {
 
 // refNumber is that of a large result in an old store, and was accepted at start.
 func refNumber(kind results.Kind, n int) results.Ref {
-	ref := results.Ref{Summary: results.Summary{Kind: kind}, File: 70_000 + uint32(n%7), Offset: 200<<20 + uint32(n), ValueBytes: 103_000}
+	ref := results.Ref{Kind: kind, File: 70_000 + uint32(n%7), Offset: 200<<20 + uint32(n), ValueBytes: 103_000}
 	if kind == results.Dedup {
 		ref.AcceptedMilli = start
 	}

@@ -36,7 +36,7 @@ func TestPeekRecordsSkipsOlderReferences(t *testing.T) {
 		if c.kind == results.Idem {
 			value = idem.Append(nil, &idem.Record{State: idem.Completed, Fingerprint: []byte("f"), Owner: []byte("o")})
 		}
-		ref := results.Ref{Summary: results.Summary{Kind: c.kind, AcceptedMilli: c.acceptedMilli}, File: 1, Offset: 64, ValueBytes: uint32(len(value))}
+		ref := results.Ref{Kind: c.kind, AcceptedMilli: c.acceptedMilli, File: 1, Offset: 64, ValueBytes: uint32(len(value))}
 		if c.place == "lost" {
 			ref = ref.Lost()
 		}
@@ -46,7 +46,7 @@ func TestPeekRecordsSkipsOlderReferences(t *testing.T) {
 		} {
 			set(t, tx, start, key, string(value), deadline)
 			if c.place != "memory" {
-				s.Adopt([]Adoption{{Record: results.Record{Key: []byte(key), Value: value}, Ref: ref}})
+				s.Adopt([]Adoption{{Key: []byte(key), Value: value, Ref: ref}})
 			}
 			if all = append(all, key); !c.skipped {
 				since = append(since, key)

@@ -163,7 +163,7 @@ func (p *Pick) Next(limitBytes int, emit func(r *Picked)) {
 // picks tells whether the record at e should move, and describes it in r.
 func (p *Pick) picks(pt *part, e unsafe.Pointer, r *Picked) bool {
 	x, sh := pt.ks.parse(e), pt.ks.shard()
-	*r = Picked{Record: results.Record{DB: pt.db, Key: pt.ks.keyIn(e, &p.walk.key)}, DeadlineMilli: x.deadline()}
+	*r = Picked{DB: pt.db, Key: pt.ks.keyIn(e, &p.walk.key), DeadlineMilli: x.deadline()}
 	if p.files != nil {
 		r.Ref, _ = x.ref()
 		return p.files[r.Ref.File]

@@ -44,8 +44,7 @@ func damaged(at int64, format string, args ...any) *fault {
 
 // badOp returns the fault for a record that cannot be decoded.
 func badOp(at int64, err error) *fault {
-	var unknown *op.UnknownCodeError
-	if errors.As(err, &unknown) {
+	if unknown, ok := errors.AsType[*op.UnknownCodeError](err); ok {
 		return &fault{at: at, reason: fmt.Sprintf("unknown opcode %d", unknown.Code), newer: true}
 	}
 	return damaged(at, "%v", err)

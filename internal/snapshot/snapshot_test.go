@@ -87,7 +87,7 @@ func TestRoundTripOfNothing(t *testing.T) {
 func TestEntryLengths(t *testing.T) {
 	t.Parallel()
 	for _, edge := range []int{0, 1 << 7, 1 << 14, 1 << 21} {
-		p := piece{Piece: Piece{End: PlaceEnd}}
+		p := piece{End: PlaceEnd}
 		for size := max(edge-40, 0); size < edge+4; size++ {
 			if edge == 1<<21 && size%25 != 0 {
 				continue
@@ -113,7 +113,7 @@ func sized(blockBytes, valueBytes, hugeBytes, recordBytes int) *content {
 	c := &content{header: Header{ID: 1, LogID: 9, Databases: 1}, blockBytes: blockBytes}
 	const pieces = 150
 	for i := range pieces {
-		p := piece{Piece: Piece{End: uint64(i+1) << 32, LSN: 100 + journal.LSN(i/2)}}
+		p := piece{End: uint64(i+1) << 32, LSN: 100 + journal.LSN(i/2)}
 		for j := range 20 {
 			p.entries = append(p.entries, put(0, fmt.Sprintf("key:%04d:%02d", i, j), strings.Repeat("v", valueBytes), 0))
 		}

@@ -93,8 +93,7 @@ func flipEveryByte(t *testing.T, mem *vfstest.Mem, n int) {
 			b[at] ^= 1 << (at % 8)
 			writeFile(t, broken, name, b)
 			_, _, got, err := openLog(testOptions(broken))
-			var damage *DamageError
-			if errors.As(err, &damage) {
+			if damage, ok := errors.AsType[*DamageError](err); ok {
 				refused++
 				require.Equal(t, bytesOf(name), damage.Segment, "%s byte %d", name, at)
 				require.Equal(t, testDir, damage.Dir)

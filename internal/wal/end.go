@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // End is a place in a log: all that comes after it was not written yet at some moment.
@@ -26,8 +27,8 @@ func FindEnd(o Options) (End, error) {
 	if err != nil {
 		return End{}, err
 	}
-	for i := len(found) - 1; i >= 0; i-- {
-		file, err := r.openFile(found[i].name)
+	for i, f := range slices.Backward(found) {
+		file, err := r.openFile(f.name)
 		if err != nil {
 			return End{}, err
 		}

@@ -201,8 +201,7 @@ func (r *recovery) checkPlace(i int) error {
 
 // findTail does step 2.
 func (r *recovery) findTail() error {
-	for i := len(r.files) - 1; i >= 0; i-- {
-		file := r.files[i]
+	for i, file := range slices.Backward(r.files) {
 		if file.first > 0 { // it has a frame header, so it need not be read twice
 			r.tail = i
 			return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -106,8 +107,7 @@ func (p *repairPlan) do(saveDir string, out *RepairReport) error {
 	if err := p.removeTaken(); err != nil {
 		return err
 	}
-	for i := len(p.cuts) - 1; i >= 0; i-- {
-		c := p.cuts[i]
+	for _, c := range slices.Backward(p.cuts) {
 		s, err := p.rewrite(c.file, c.begin, c.keepTo, c.want, c.ended)
 		if err != nil {
 			return err
@@ -149,8 +149,8 @@ func (p *repairPlan) removeTaken() error {
 	if len(p.taken) == 0 {
 		return nil
 	}
-	for i := len(p.taken) - 1; i >= 0; i-- {
-		if err := p.o.FS.Remove(p.o.path(p.taken[i].name)); err != nil {
+	for _, file := range slices.Backward(p.taken) {
+		if err := p.o.FS.Remove(p.o.path(file.name)); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -176,8 +177,7 @@ func (l *Log) BytesSince(lsn journal.LSN) int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var sum int64
-	for i := len(k.starts) - 1; i >= 0; i-- {
-		s := k.starts[i]
+	for i, s := range slices.Backward(k.starts) {
 		if i == len(k.starts)-1 {
 			s.bytes = l.space.used.Load()
 		}

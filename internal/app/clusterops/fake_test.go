@@ -55,7 +55,7 @@ func withFake(t *testing.T, groups int, test func(t *testing.T, f *fake, tool *T
 		f.state = &slotmap.State{Version: slotmap.Version, Cluster: 1, Runs: slotmap.Runs{{Range: slotmap.All, Owner: 1}}}
 		for _, id := range firstIDs(groups) {
 			f.state.Learn(slotmap.Group{ID: id, Nodes: []slotmap.Node{{Host: fmt.Sprint("g", int(id)), Port: 6379}}})
-			f.groups[id] = &fakeGroup{Report: slotmap.Report{Leads: true, FreeMemoryBytes: -1, FreeDiskBytes: -1}}
+			f.groups[id] = &fakeGroup{Leads: true, FreeMemoryBytes: -1, FreeDiskBytes: -1}
 		}
 		test(t, f, f.tool())
 		time.Sleep(time.Hour) // for moves that nobody waits for
@@ -178,7 +178,7 @@ func (f *fake) move(ctx context.Context, from slotmap.ID, slots slotmap.Range, t
 		case !slices.Equal(f.state.Runs.Within(slots).Of(from), []slotmap.Range{slots}):
 			err = serverError("ERR not the owner")
 		default:
-			g.Sending = &slotmap.Progress{Move: slotmap.Move{ID: slotmap.MoveID{From: from}, To: to, Slots: slots}, SentBytes: 1}
+			g.Sending = &slotmap.Progress{ID: slotmap.MoveID{From: from}, To: to, Slots: slots, SentBytes: 1}
 			if wasted := f.slow(slots); wasted > 0 {
 				f.later(wasted, func() {
 					g.Sending, failure = nil, serverError("MOVEFAILED group 2"+slotmap.SlowTarget+"1s")

@@ -59,7 +59,7 @@ func (c *withSpares) forget(options []any) (any, error) {
 func TestReplaceGivesTheVoteToTheNamedNode(t *testing.T) { synctest.Test(t, testReplace) }
 
 func testReplace(t *testing.T) {
-	nodes := &withSpares{canned: canned{replies: map[string]any{}}, votes: map[int]bool{1: true, 2: true, 3: true, 4: false, 5: false}}
+	nodes := &withSpares{replies: map[string]any{}, votes: map[int]bool{1: true, 2: true, 3: true, 4: false, 5: false}}
 	tool := &Tool{Nodes: nodes, Seeds: []string{"h:1"}, Progress: func(string) {}, Patience: time.Minute}
 	plan, err := tool.PlanReplacement(t.Context(), "h:3", "h:5")
 	require.NoError(t, err)
@@ -124,7 +124,7 @@ func testFailover(t *testing.T) {
 		"a refusal":                     {answers: []error{noTarget}, changeAt: 9, failure: "requires a connected replica"},
 		"an accepted request is futile": {answers: []error{noAnswer, nil}, changeAt: 9, failure: "h:2 does not lead yet"},
 	} {
-		nodes := &handingOver{canned: canned{replies: map[string]any{}}, answers: test.answers, changeAt: test.changeAt}
+		nodes := &handingOver{replies: map[string]any{}, answers: test.answers, changeAt: test.changeAt}
 		tool := &Tool{Nodes: nodes, Seeds: []string{"h:1"}, Progress: func(string) {}, Patience: time.Minute}
 		plan, err := tool.PlanFailover(t.Context(), "", "h:2")
 		require.NoError(t, err, name)

@@ -68,7 +68,7 @@ func newConsole(target *open.Target, s store.Store, o Options) *Console {
 	c := &Console{
 		Options: o, target: target, store: s, guard: newGuard(o.HostName), withTimeout: context.WithTimeout,
 		monitor: &monitor{store: s, surveyor: surveyor}, inboxes: inboxes, surveyor: surveyor, pages: http.NewServeMux(),
-		searches: &searches{store: s, recent: recent[search]{limit: maxSearches}},
+		searches: &searches{store: s, limit: maxSearches},
 		batches:  recent[ops.Batch]{limit: maxBatches}, eventBatches: recent[inboxops.Batch]{limit: maxBatches},
 		outcomes: recent[finalPage]{limit: maxOutcomes},
 	}

@@ -19,7 +19,7 @@ func twoGroups(second int64, a, b string, change func(a, b *store.GroupStatus)) 
 	known := []slotmap.Group{{ID: 1, Nodes: []slotmap.Node{{Host: "a", Port: 1}}}, {ID: 2, Nodes: []slotmap.Node{{Host: "b", Port: 1}}}}
 	groups := make([]store.GroupStatus, 2)
 	for i, text := range []string{a, b} {
-		runs := slotmap.Runs{{Range: slotmap.Range{Last: 12287}, Owner: 1, Held: i == 0}, {Range: lastQuarter, Owner: 2, Epoch: 1, Held: i == 1}}
+		runs := slotmap.Runs{{Last: 12287, Owner: 1, Held: i == 0}, {Range: lastQuarter, Owner: 2, Epoch: 1, Held: i == 1}}
 		state := &slotmap.State{Cluster: 1, Self: known[i].ID, Groups: known, Runs: runs}
 		groups[i] = store.GroupStatus{Status: watched("cluster_nodes:1 cluster_nodes_up:1 " + text)[0].Status, Group: store.Group{Group: known[i], Report: slotmap.Report{State: state, Keys: 5}}}
 	}
@@ -65,7 +65,7 @@ func TestChartsAddTheGroups(t *testing.T) {
 func TestTheOverviewShowsAMove(t *testing.T) {
 	var o overview
 	o.describeGroups([]sample{twoGroups(0, "", "memory_kept_bytes:500000", func(a, _ *store.GroupStatus) {
-		a.Report.Sending = &slotmap.Progress{Move: slotmap.Move{To: 2, Slots: slotmap.Range{First: 7, Last: 9}}, SentBytes: 1 << 20, TotalBytes: 4 << 20}
+		a.Report.Sending = &slotmap.Progress{To: 2, Slots: slotmap.Range{First: 7, Last: 9}, SentBytes: 1 << 20, TotalBytes: 4 << 20}
 	})})
 	var page strings.Builder
 	require.NoError(t, templates.ExecuteTemplate(&page, "overview.html", frame{Body: o}))

@@ -93,7 +93,7 @@ func (f findings) sort() {
 }
 
 func (f *findings) add(t tone, title, advice string) {
-	*f = append(*f, finding{notice: notice{Tone: t, Title: title, Advice: advice}})
+	*f = append(*f, finding{Tone: t, Title: title, Advice: advice})
 }
 
 // warnings adds lines of a log. The first sentence of each is its title.

@@ -87,7 +87,7 @@ func (c *Console) showInbox(w http.ResponseWriter, r *http.Request) {
 		for _, s := range p.Routes {
 			p.DeadCount += s.Dead
 		}
-		p.Dead, _, err = inboxops.List(ctx, c.inboxes, inboxops.Selection{Filter: inbox.Filter{State: inbox.Dead, NewestFirst: true}}, maxDeadRows, nil)
+		p.Dead, _, err = inboxops.List(ctx, c.inboxes, inboxops.Selection{State: inbox.Dead, NewestFirst: true}, maxDeadRows, nil)
 	}
 	if err == nil && len(p.Routes) > 0 && !p.Form.Has("live") {
 		err = c.searchEvents(r.Context(), p)
@@ -165,7 +165,7 @@ func (c *Console) showEvent(w http.ResponseWriter, r *http.Request) {
 		c.sayInInbox(w, status, inboxOutcome{Notice: c.inboxTrouble(err)})
 		return
 	}
-	p := eventPage{Event: inboxops.Event{Route: route, Entry: entry}}
+	p := eventPage{Route: route, Entry: entry}
 	if routes, err := inboxops.Routes(ctx, c.inboxes, route); err == nil && route != "" { // otherwise the page says less about the wait
 		p.Of = &routes[0]
 	}

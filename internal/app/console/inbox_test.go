@@ -17,7 +17,7 @@ import (
 
 func TestTheConsoleSaysWhyEventsAreLateOrMissing(t *testing.T) {
 	var all findings
-	all.inboxes([]inboxops.Route{{Status: inbox.Status{Waiting: 1, Down: true}}, {Status: inbox.Status{Waiting: 1, Paused: true}}})
+	all.inboxes([]inboxops.Route{{Waiting: 1, Down: true}, {Waiting: 1, Paused: true}})
 	require.Contains(t, all[0].Advice, "paused, service down")
 
 	v := newVisit(t, Options{})

@@ -25,7 +25,7 @@ func TestConsoleOnPostgres(t *testing.T) {
 		return context.WithCancel(ctx)
 	}
 	records := v.store.Records(operation.Hold)
-	q := &operation.Request{Key: "order:7", Label: "the seventh order", Terms: operation.Terms{Mode: operation.Hold, Retention: time.Hour}}
+	q := &operation.Request{Key: "order:7", Label: "the seventh order", Mode: operation.Hold, Retention: time.Hour}
 	_, err = records.Claim(t.Context(), q, operation.Attempt{ID: operation.NewID()}) // without a lease, its outcome is unknown at once
 	require.NoError(t, err)
 

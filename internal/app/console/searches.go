@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
-	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
@@ -158,7 +157,7 @@ func (s *search) fill(ctx context.Context, l *listing) error {
 		within := period
 		within.Since = period.Since.WithLag(ctx, s.store.Operations(), s.Text != "" || s.ByCaller())
 		update(func(l *listing) { *l = listing{question: s.question, Running: true, Began: l.Began, within: within} })
-		query := inboxops.Query{Query: ops.Query{Key: s.Text, Since: within.Since.InStore(), Until: within.Until.Time}}
+		query := inboxops.Query{Key: s.Text, Since: within.Since.InStore(), Until: within.Until.Time}
 		if s.ByCaller() {
 			return s.searchCaller(ctx, s.caller, query, update)
 		}

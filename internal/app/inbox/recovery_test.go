@@ -18,7 +18,7 @@ func (s *simulation) leaveBacklog(lanes, events int, b behaviour) {
 		s.send(0, fmt.Sprint("/", b, "/", i%lanes), b)
 		s.steps[0].do()
 		s.steps = nil
-		d := s.store.Exchange(s.clock(), inbox.Turn{Limits: inbox.Limits{Running: 1}}).Deliveries[0]
+		d := s.store.Exchange(s.clock(), inbox.Turn{Running: 1}).Deliveries[0]
 		report := inbox.Report{ID: d.ID, State: inbox.Waiting, Delay: 8 * time.Minute, Queue: inbox.RetryQueue(d.Event.Lane()), Progress: inbox.Progress{Failures: 10}}
 		s.store.Exchange(s.clock(), inbox.Turn{Reports: []inbox.Report{report}})
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -68,7 +67,7 @@ func findKey(ctx context.Context, s store.Store, q Query, report func(ops.Progre
 			report(ops.Progress{Percent: 99, Total: len(found.Operations) + len(found.Events)})
 		}
 	}
-	err = each(ctx, s.Inbox(), Selection{Filter: inbox.Filter{Since: q.Since, Before: q.Until}}, 0, afterPage, func(e Event) bool {
+	err = each(ctx, s.Inbox(), Selection{Since: q.Since, Before: q.Until}, 0, afterPage, func(e Event) bool {
 		if isNamed(e.Entry, key) || ops.HasWords(e.SenderID, key) {
 			found.Events = append(found.Events, e)
 			if q.OnEvent != nil {

@@ -51,7 +51,7 @@ func TestAWideSelectionNeitherReplaysNorLosesAWaitingEvent(t *testing.T) {
 		require.Equal(t, 3-len(want), batch.Left)
 		require.Len(t, batch.LeftStates(), batch.Left)
 	}
-	for _, s := range []Selection{{Names: []string{"evt delivered"}}, {Filter: inbox.Filter{State: inbox.Delivered}}} {
+	for _, s := range []Selection{{Names: []string{"evt delivered"}}, {State: inbox.Delivered}} {
 		require.Contains(t, plan(b, inbox.Retry, s).Consequences()[0], "1 delivered event will be replayed")
 	}
 	require.Equal(t, []string{"other"}, plan(b, inbox.Drop, Selection{Names: []string{"evt dead", "other"}}).Missing)
@@ -74,7 +74,7 @@ func TestAnInterruptionLeavesTheRestAlone(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	o := plan(b, inbox.Drop, Selection{Filter: inbox.Filter{State: inbox.Waiting}}).Apply(ctx, b.Store, func(int, int) { cancel() })
+	o := plan(b, inbox.Drop, Selection{State: inbox.Waiting}).Apply(ctx, b.Store, func(int, int) { cancel() })
 	require.Equal(t, Outcome{Done: applyEvents, Err: context.Canceled}, o)
 	require.Equal(t, 10, b.Status().Waiting)
 }
@@ -84,7 +84,7 @@ func TestListsJoinTheRoutes(t *testing.T) {
 	whole := strings.Repeat("ab", 32)
 	storetest.Open(t, b.Store).Put(whole, "dead")
 	b.Put("last")
-	found, more, err := List(t.Context(), b.Store, Selection{Filter: inbox.Filter{NewestFirst: true}}, 4, nil)
+	found, more, err := List(t.Context(), b.Store, Selection{NewestFirst: true}, 4, nil)
 	require.NoError(t, err)
 	require.True(t, more)
 	require.Equal(t, []string{"last", "dead", whole, "waiting"}, idsOf(found))
@@ -94,7 +94,7 @@ func TestListsJoinTheRoutes(t *testing.T) {
 		require.Equal(t, want, err, name)
 		require.True(t, err != nil || request.ID == whole)
 	}
-	require.Zero(t, plan(b, inbox.Drop, Selection{Names: []string{whole}, Filter: inbox.Filter{State: inbox.Dead}}).Total)
+	require.Zero(t, plan(b, inbox.Drop, Selection{Names: []string{whole}, State: inbox.Dead}).Total)
 	_, _, err = List(t.Context(), b.Store, Selection{Route: "/other"}, 0, nil)
 	require.ErrorContains(t, err, "These routes have one: /hooks/")
 }

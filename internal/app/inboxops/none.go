@@ -14,7 +14,7 @@ import (
 
 // WhyNone explains a selection without events. It names each filter that none of the newest events fits, with the values that they have.
 func WhyNone(ctx context.Context, store inbox.Store, s Selection) (lines []string) {
-	sample, more, err := List(ctx, store, Selection{Route: s.Route, Filter: inbox.Filter{NewestFirst: true}}, pageEvents, nil)
+	sample, more, err := List(ctx, store, Selection{Route: s.Route, NewestFirst: true}, pageEvents, nil)
 	if err != nil || s.After != "" {
 		return nil
 	} else if len(sample) == 0 {

@@ -114,7 +114,7 @@ func (s *Surveyor) sample(ctx context.Context, status inbox.Status) (all []Event
 			if !needed {
 				continue
 			}
-			search := search{store: s.inboxes, Selection: Selection{Filter: inbox.Filter{State: state, NewestFirst: newestFirst}}, pageEvents: sampleEvents}
+			search := search{store: s.inboxes, State: state, NewestFirst: newestFirst, pageEvents: sampleEvents}
 			err := search.scan(ctx, &status, func(e Event) bool {
 				if !seen[e.ID] {
 					seen[e.ID], all = true, append(all, e)

@@ -103,8 +103,8 @@ func TestOnlyAnEventOfTheSamePathSettlesASignedRefusal(t *testing.T) {
 }
 
 func TestTheSettingsOfAReplacedRouteDoNotCount(t *testing.T) {
-	place := routing.Place{Stores: true, Naming: map[string]string{"prefix": "httpidem:", "path": "/hooks"}}
-	place.Earlier = []string{"/"}
+	place := routing.Place{Stores: true, Naming: map[string]string{"prefix": "httpidem:", "path": "/hooks"},
+		Earlier: []string{"/"}}
 	require.True(t, isReplaced([]routing.Layout{{place}}, "/"))
 	require.False(t, isReplaced([]routing.Layout{{place}}, "/hooks"))
 	require.False(t, isReplaced(nil, "/"))
@@ -128,7 +128,7 @@ func TestPagesJoinTheRoutesAndSkipNothing(t *testing.T) {
 	b.Put("last")
 	for newestFirst, want := range map[bool][]string{false: {"dead", "delivered", "waiting", "other", "last"}, true: {"last", "other", "waiting", "delivered", "dead"}} {
 		var got []string
-		for s, more := (Selection{Filter: inbox.Filter{NewestFirst: newestFirst}}), true; more && len(got) < 10; {
+		for s, more := (Selection{NewestFirst: newestFirst}), true; more && len(got) < 10; {
 			page, hasMore, err := List(t.Context(), b.Store, s, 2, nil)
 			require.NoError(t, err)
 			got, more, s.After = append(got, idsOf(page)...), hasMore, page[len(page)-1].Cursor()
@@ -136,5 +136,5 @@ func TestPagesJoinTheRoutesAndSkipNothing(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 	require.Equal(t, []string{`No event has the URL "/hook". Events have "/hooks".`},
-		WhyNone(t.Context(), b.Store, Selection{Filter: inbox.Filter{URLs: []string{"/hook"}, Types: []string{"invoice paid"}}}))
+		WhyNone(t.Context(), b.Store, Selection{URLs: []string{"/hook"}, Types: []string{"invoice paid"}}))
 }

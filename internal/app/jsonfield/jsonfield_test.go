@@ -50,7 +50,7 @@ func TestFind(t *testing.T) {
 func TestASearcherFindsTheSameAgain(t *testing.T) {
 	long := `"` + strings.Repeat("x", longBytes) + `"`
 	text := []byte(`{"a":{"long":` + long + `,"id":1},"b":[[` + long + `],2],"id":3}`)
-	s := Searcher{Rules: Rules{MaxMembers: MaxMembers}}
+	s := Searcher{MaxMembers: MaxMembers}
 	for range 2 {
 		for path, want := range map[string]string{"id": "3", "a.id": "1", "a.long": long, "b.1": "2", "b.0.0": long} {
 			require.Equal(t, []json.RawMessage{json.RawMessage(want)}, s.Search(text, path).Values, path)

@@ -84,7 +84,7 @@ func TestTheEndOfAPeriodAppliesBeforeTheLimit(t *testing.T) {
 	events.Put("e1")
 	entry, _ := events.Entry("e1")
 	for want, end := range []time.Time{entry.Received, entry.Received.Add(time.Microsecond)} {
-		found, err := inboxops.FindKey(ctx, s, inboxops.Query{Query: ops.Query{Key: "e1", Until: end}}, nil)
+		found, err := inboxops.FindKey(ctx, s, inboxops.Query{Key: "e1", Until: end}, nil)
 		require.NoError(t, err)
 		require.Len(t, found.Events, want)
 	}

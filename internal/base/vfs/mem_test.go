@@ -18,7 +18,7 @@ const seeds = 200
 func outcomes(t *testing.T, mem *vfstest.Mem, name string) map[string]int {
 	t.Helper()
 	seen := map[string]int{}
-	for seed := uint64(0); seed < seeds; seed++ {
+	for seed := range uint64(seeds) {
 		seen[contentOf(t, mem.Crash(seed), name)]++
 	}
 	return seen
@@ -45,7 +45,7 @@ func TestCrashMayLoseOrKeepAName(t *testing.T) {
 
 	require.NoError(t, mem.SyncDir("d"))
 	require.NoError(t, mem.Rename("d/new", "d/renamed"))
-	for seed := uint64(0); seed < seeds; seed++ {
+	for seed := range uint64(seeds) {
 		after := mem.Crash(seed)
 		one, other := contentOf(t, after, "d/new"), contentOf(t, after, "d/renamed")
 		require.ElementsMatch(t, []string{"absent", "content"}, []string{one, other},
@@ -118,7 +118,7 @@ func TestCrashIsDecidedByTheSeed(t *testing.T) {
 	for _, name := range []string{"d/a", "d/b", "d/c"} {
 		put(t, mem, name, strings.Repeat("x", 5000))
 	}
-	for seed := uint64(0); seed < 20; seed++ {
+	for seed := range uint64(20) {
 		for _, name := range []string{"d/a", "d/b", "d/c"} {
 			require.Equal(t, contentOf(t, mem.Crash(seed), name), contentOf(t, mem.Crash(seed), name))
 		}

@@ -63,7 +63,7 @@ func TestReplaceIsAtomicAtEveryCrashPoint(t *testing.T) {
 	for _, old := range []string{"absent", "old content"} {
 		seen := map[string]bool{}
 		for step, finished := 0, false; !finished; step++ {
-			for seed := uint64(0); seed < 40; seed++ {
+			for seed := range uint64(40) {
 				mem := vfstest.NewMem()
 				require.NoError(t, mem.MkdirAll("d"))
 				if old != "absent" {

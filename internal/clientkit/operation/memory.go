@@ -65,7 +65,7 @@ func (m *Memory) Claim(ctx context.Context, q *Request, a Attempt) (got Record, 
 		if m.reclaim(now); e != nil {
 			switch got = e.seenBy(a, now); {
 			case e.Fingerprint != q.Fingerprint && !e.forgotten:
-				got = Record{Reply: Reply{Kind: Conflict}}
+				got = Record{Kind: Conflict}
 				return nil
 			case got.Kind == Released && got.Mine:
 				return ErrOwnershipLost
@@ -88,7 +88,7 @@ func (m *Memory) Claim(ctx context.Context, q *Request, a Attempt) (got Record, 
 
 func (m *Memory) add(q *Request, a Attempt, now time.Time) *entry {
 	e := &entry{key: q.Key, leaseEnd: now.Add(q.Retention), expires: now.Add(q.Retention)}
-	e.Record = Record{Reply: Reply{Kind: Running, Mode: q.Mode}, Token: a.ID, Label: q.Label, Fingerprint: q.Fingerprint, Started: now}
+	e.Record = Record{Kind: Running, Mode: q.Mode, Token: a.ID, Label: q.Label, Fingerprint: q.Fingerprint, Started: now}
 	if m.fence++; m.FenceFloor != nil {
 		m.fence = max(m.fence, m.FenceFloor(now))
 	}

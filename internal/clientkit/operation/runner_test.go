@@ -90,7 +90,7 @@ func TestAStopLosesNoResultOfATakeover(t *testing.T) {
 	withRunner(t, func(t *testing.T, r *Runner, q *Request, store *scripted) {
 		var stop context.CancelFunc
 		q.Stopping, stop = context.WithCancel(t.Context())
-		store.claim = func(context.Context) (Record, error) { return Record{Reply: Reply{Kind: Lapsed}}, nil }
+		store.claim = func(context.Context) (Record, error) { return Record{Kind: Lapsed}, nil }
 		op := r.Begin(t.Context(), q)
 		require.Equal(t, Run, op.Outcome)
 		stop()

@@ -121,7 +121,7 @@ func (p *play) hold(step Step, do func(context.Context, *Request) (Record, error
 
 func (p *play) change(step Step, do func(context.Context, *Request) error) error {
 	_, err := p.hold(step, func(ctx context.Context, q *Request) (Record, error) {
-		return Record{Reply: Reply{Kind: OK}}, do(ctx, q)
+		return Record{Kind: OK}, do(ctx, q)
 	})
 	return err
 }

@@ -214,7 +214,7 @@ func (t *Table) look(ctx context.Context, q *operation.Request) (row Held, got o
 		err = t.confirmIfSlow(ctx, fact{name: row.Key, accepted: true}, began)
 	}
 	if errors.Is(err, sql.ErrNoRows) {
-		return row, operation.Record{Reply: operation.Reply{Kind: operation.Absent}}, nil
+		return row, operation.Record{Kind: operation.Absent}, nil
 	} else if err != nil {
 		return row, operation.Record{}, err
 	}

@@ -57,7 +57,7 @@ func (g Grouped) Claim(ctx context.Context, q *operation.Request, a operation.At
 			return err
 		})
 		if fence != 0 {
-			got = answer(q, c.token, operation.Record{Reply: operation.Reply{Kind: operation.Granted}, Fence: fence})
+			got = answer(q, c.token, operation.Record{Kind: operation.Granted, Fence: fence})
 		}
 		return err
 	})

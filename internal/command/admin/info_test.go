@@ -150,8 +150,8 @@ func TestInfoOfSnapshots(t *testing.T) {
 		host.Report = command.Stats{Log: command.LogStats{Enabled: true, ReserveBytes: 77}, Alarms: alarm.DiskFull}
 		s := &host.Report.Snapshot
 		*s = command.SnapshotStats{
-			SnapshotView: command.SnapshotView{Started: 7, LastSaveMilli: 1_500_000_123_999, RewriteScheduled: true},
-			LastOK:       true, Rewrites: 3, LastTookMilli: 4_999, RunningMilli: 2_500,
+			Started: 7, LastSaveMilli: 1_500_000_123_999, RewriteScheduled: true,
+			LastOK: true, Rewrites: 3, LastTookMilli: 4_999, RunningMilli: 2_500,
 			KeysDone: 25, KeysTotal: 100, Changes: 9, LastBytes: 1000, LastKeys: 11, LogBytes: 234, MaxPauseMicro: 88, LoadedKeys: 12,
 		}
 		change(s)

@@ -74,7 +74,7 @@ func TestLogStaysShort(t *testing.T) {
 
 	key := strings.Repeat("k", 100_000)
 	args := []string{"BITFIELD", key}
-	for _, offset := range strings.Fields("0 #7000 #14000 #21000 #28000 #35000") {
+	for offset := range strings.FieldsSeq("0 #7000 #14000 #21000 #28000 #35000") {
 		args = append(args, "SET", "u8", offset, "1")
 	}
 	before := h.Log.Bytes
@@ -124,9 +124,9 @@ func BenchmarkBits(b *testing.B) {
 // although a long key makes it join distant parts of the string.
 func TestReadsAfterTheEndTakeNoMemory(t *testing.T) {
 	t.Parallel()
-	ops := []fieldOp{{do: setField, field: field{width: 8}}}
+	ops := []fieldOp{{do: setField, width: 8}}
 	for i := range int64(1000) {
-		ops = append(ops, fieldOp{field: field{offset: 8 * 100_000 * i, width: 8}})
+		ops = append(ops, fieldOp{offset: 8 * 100_000 * i, width: 8})
 	}
 	copied := 0
 	for _, p := range newSheet(make([]byte, 2*joinedBytes), ops, 100_000).parts {

@@ -24,7 +24,7 @@ func fourGroups(t *testing.T, change func(s *slotmap.State)) *commandtest.Harnes
 		return slotmap.Node{ID: slotmap.ID(id), Host: "h", Port: id, TLSPort: id + 100, Bus: "h:" + strconv.Itoa(id+10000), Up: true}
 	}
 	run := func(first, last int, owner slotmap.ID) slotmap.Run {
-		return slotmap.Run{Range: slotmap.Range{First: first, Last: last}, Owner: owner, Epoch: uint64(first), Held: owner == 5}
+		return slotmap.Run{First: first, Last: last, Owner: owner, Epoch: uint64(first), Held: owner == 5}
 	}
 	s := &slotmap.State{
 		Version: slotmap.Version, Self: 5, Consensus: slotmap.ID(f.View().ID),
@@ -83,7 +83,7 @@ func TestSlotsThatNobodyServes(t *testing.T) {
 	t.Parallel()
 	const all, withoutOwn = "0-0 22 21 1-199 7001 200-16383 22 21", "0-0 22 21 200-16383 22 21"
 	importing := func(s *slotmap.State, r slotmap.Range) {
-		s.Import = &slotmap.Import{Move: slotmap.Move{ID: slotmap.MoveID{From: 2}, To: 5, Slots: r}}
+		s.Import = &slotmap.Import{ID: slotmap.MoveID{From: 2}, To: 5, Slots: r}
 	}
 	for name, c := range map[string]struct {
 		change func(s *slotmap.State)

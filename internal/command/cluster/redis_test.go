@@ -61,7 +61,7 @@ func TestAgainstRedisCluster(t *testing.T) {
 	for proto := 2; proto <= 3; proto++ {
 		h.Proto(proto)
 		commandtest.AskRedis(t, conn, in, "HELLO", fmt.Sprint(proto))
-		for _, line := range strings.Split(`SET {a}1 1
+		for line := range strings.SplitSeq(`SET {a}1 1
 			SET {a}2 2
 			CLUSTER KEYSLOT a
 			CLUSTER KEYSLOT {a}xyz
@@ -124,7 +124,7 @@ func TestAgainstRedisAlone(t *testing.T) {
 	conn := commandtest.DialRedis(t)
 	in := bufio.NewReader(conn)
 	h := alone(t)
-	for _, line := range strings.Split(`CLUSTER SLOTS
+	for line := range strings.SplitSeq(`CLUSTER SLOTS
 		CLUSTER SHARDS
 		CLUSTER NODES
 		CLUSTER INFO
@@ -183,7 +183,7 @@ func TestAgainstSentinel(t *testing.T) {
 	for proto := 2; proto <= 3; proto++ {
 		h.Proto(proto)
 		ask("HELLO", fmt.Sprint(proto))
-		for _, line := range strings.Split(`SENTINEL get-master-addr-by-name mymaster
+		for line := range strings.SplitSeq(`SENTINEL get-master-addr-by-name mymaster
 			SENTINEL get-master-addr-by-name other
 			SENTINEL get-master-addr-by-name
 			SENTINEL MASTERS

@@ -29,7 +29,7 @@ func BenchmarkCommands(b *testing.B) {
 			h.Do("DEDUP", "accepted", "ACCEPT", token)
 			claims(h, "held", "60000")
 			var args [][]byte
-			for _, arg := range strings.Split(request, " ") {
+			for arg := range strings.SplitSeq(request, " ") {
 				args = append(args, []byte(arg))
 			}
 			b.ReportAllocs()

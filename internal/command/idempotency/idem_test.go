@@ -3,6 +3,7 @@ package idempotency
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -121,9 +122,9 @@ func TestWhichIdemErrorWins(t *testing.T) {
 		for _, key := range []struct{ name, reply string }{{"word", bad}, {"hash", commandtest.WrongType}} {
 			args := []string{"IDEM", key.name, action, "f", "o", good}
 			require.Equal(t, key.reply, h.Do(args...))
-			for i := len(order) - 1; i >= 0; i-- { // the later mistakes remain
-				args[order[i].at] = order[i].arg
-				require.Equal(t, order[i].reply, h.Do(args...))
+			for _, o := range slices.Backward(order) { // the later mistakes remain
+				args[o.at] = o.arg
+				require.Equal(t, o.reply, h.Do(args...))
 			}
 		}
 	}

@@ -141,7 +141,7 @@ func TestKeysAllocateNothing(t *testing.T) {
 	for _, cmd := range []string{"EXISTS a b c", "TOUCH a b", "TYPE a", "TTL a", "PTTL b", "EXPIRETIME a", "PEXPIRETIME c",
 		"EXPIRE a 100", "PEXPIRE a 100000 XX", "EXPIREAT a 33177117420 GT", "PERSIST b", "DEL c d", "DBSIZE"} {
 		var args [][]byte
-		for _, w := range strings.Fields(cmd) {
+		for w := range strings.FieldsSeq(cmd) {
 			args = append(args, []byte(w))
 		}
 		require.Zero(t, testing.AllocsPerRun(100, func() { h.Run(args) }), cmd)

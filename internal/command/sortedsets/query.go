@@ -18,18 +18,18 @@ type query struct {
 func zrange(c *command.Ctx) error   { return list(c, query{}) }
 func revRange(c *command.Ctx) error { return list(c, query{fixed: true, backwards: true}) }
 func scoreRange(c *command.Ctx) error {
-	return list(c, query{fixed: true, interval: interval{by: byScore}})
+	return list(c, query{fixed: true, by: byScore})
 }
 func nameRange(c *command.Ctx) error {
-	return list(c, query{fixed: true, interval: interval{by: byName}})
+	return list(c, query{fixed: true, by: byName})
 }
 
 func revScoreRange(c *command.Ctx) error {
-	return list(c, query{fixed: true, backwards: true, interval: interval{by: byScore}})
+	return list(c, query{fixed: true, backwards: true, by: byScore})
 }
 
 func revNameRange(c *command.Ctx) error {
-	return list(c, query{fixed: true, backwards: true, interval: interval{by: byName}})
+	return list(c, query{fixed: true, backwards: true, by: byName})
 }
 
 func list(c *command.Ctx, q query) error {

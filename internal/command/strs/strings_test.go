@@ -280,7 +280,7 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 	h := newHarness(t)
 	h.Log.Keep = false
 	split := func(s string) (args [][]byte) {
-		for _, arg := range strings.Split(s, " ") {
+		for arg := range strings.SplitSeq(s, " ") {
 			args = append(args, []byte(arg))
 		}
 		return args

@@ -30,7 +30,7 @@ func (j *Journal) Settle(last journal.LSN) error {
 	return j.Log().Sync()
 }
 
-func endAt(last journal.LSN) replica.Meta { return replica.Meta{Point: replica.Point{LSN: last}} }
+func endAt(last journal.LSN) replica.Meta { return replica.Meta{LSN: last} }
 
 type logTail struct{ log *wal.Log }
 

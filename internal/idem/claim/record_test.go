@@ -41,7 +41,7 @@ func TestRecordFixtures(t *testing.T) {
 				"01" + "02" + "10" + "0100" + "6670" + "61616161616161616161616161616161" + "6c",
 		},
 		"released": {
-			Record{State: Released, RetainMilli: 1, Fence: 1, Token: someToken(), Options: Options{Fingerprint: []byte("fp")}},
+			Record{State: Released, RetainMilli: 1, Fence: 1, Token: someToken(), Fingerprint: []byte("fp")},
 			"f14444" + "02" + "03" + "01000000" + "0100000000000000" + "0000000000000000" + token + "00" + "02" + "00" + "0000" + "6670",
 		},
 		"with a result": {

@@ -92,7 +92,7 @@ func (n *node) logs(text string) {
 func entry(from, to, index uint64, data string) *raftpb.Message {
 	return &raftpb.Message{
 		Type: raftpb.MessageType_MsgApp.Enum(), From: &from, To: &to, Term: proto.Uint64(7), Index: &index,
-		Entries: []*raftpb.Entry{{Term: proto.Uint64(7), Index: proto.Uint64(index + 1), Data: []byte(data)}},
+		Entries: []*raftpb.Entry{{Term: proto.Uint64(7), Index: new(index + 1), Data: []byte(data)}},
 	}
 }
 

@@ -104,8 +104,7 @@ func absolute(dir, path string) string {
 
 // cause returns an error without the path that a PathError repeats.
 func cause(err error) error {
-	var p *fs.PathError
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
 	}
 	return err

@@ -27,7 +27,7 @@ func FuzzFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, content []byte) {
 		c, err := world{files: map[string]string{"/etc/hapax/a.conf": string(content)}}.load("a.conf")
 		if err != nil {
-			for _, line := range strings.Split(err.Error(), "\n") {
+			for line := range strings.SplitSeq(err.Error(), "\n") {
 				where, why, _ := strings.Cut(line, ": ")
 				require.NotEmpty(t, where)
 				require.NotEmpty(t, why)

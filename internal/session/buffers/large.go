@@ -3,6 +3,7 @@ package buffers
 import (
 	"cmp"
 	"math/bits"
+	"slices"
 	"sync"
 )
 
@@ -57,8 +58,8 @@ func (r *Large) Take(size int) []byte {
 	first := classOf(size)
 	for class := first; class < min(first+2, requestClasses); class++ {
 		list := r.classes[class]
-		for i := len(list) - 1; i >= 0; i-- {
-			if n := cap(list[i].b); n >= size && n < spaciousRequests*size {
+		for i, idle := range slices.Backward(list) {
+			if n := cap(idle.b); n >= size && n < spaciousRequests*size {
 				return r.remove(class, i)
 			}
 		}

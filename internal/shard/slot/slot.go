@@ -17,11 +17,11 @@ func Of(key []byte) uint16 { return crc16(tag(key)) & (Count - 1) }
 // tag returns the bytes between the first '{' and the next '}'. If there is no such pair,
 // or nothing between them, it returns the whole key.
 func tag(key []byte) []byte {
-	open := bytes.IndexByte(key, '{')
-	if open < 0 {
+	start := bytes.IndexByte(key, '{') + 1
+	if start == 0 {
 		return key
 	}
-	rest := key[open+1:]
+	rest := key[start:]
 	if n := bytes.IndexByte(rest, '}'); n > 0 {
 		return rest[:n]
 	}

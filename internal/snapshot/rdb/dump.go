@@ -32,7 +32,7 @@ func ReadDump(payload []byte, e *op.Elements, limitBytes int64) (Value, error) {
 	if err != nil || len(body) == 0 {
 		return Value{}, ErrPayload
 	}
-	v := values{reader: reader{b: body[1:], left: limitBytes}, version: version, e: e}
+	v := values{b: body[1:], left: limitBytes, version: version, e: e}
 	as := encoding(payload[0])
 	out := Value{Type: typeOf(as), Bytes: v.value(as)}
 	if v.err == nil && (len(v.b) > 0 || out.Type != aString && e.Count == 0) {

@@ -151,7 +151,7 @@ func (f *File) Scan(sink Sink) error {
 }
 
 func (f *File) values(e *op.Elements) values {
-	return values{reader: reader{left: math.MaxInt64}, version: f.version, e: e, inFile: true}
+	return values{left: math.MaxInt64, version: f.version, e: e, inFile: true}
 }
 
 // next reads an opcode with what belongs to it, or a key. It returns false at the end.

@@ -127,7 +127,7 @@ func TestBreaksBroken(t *testing.T) {
 }
 
 func tableRow(doc, invariant string) string {
-	for _, line := range strings.Split(doc, "\n") {
+	for line := range strings.SplitSeq(doc, "\n") {
 		if strings.HasPrefix(line, "| "+invariant+" |") {
 			return line
 		}

@@ -157,7 +157,7 @@ func TestImportsBroken(t *testing.T) {
 	// sample returns a tree with these layers, in which one package has one import.
 	sample := func(dir, target, want string) broken {
 		files := map[string]string{architecture: list}
-		for _, folder := range strings.Fields("base acl wal shard command app/inbox/log app/store") {
+		for folder := range strings.FieldsSeq("base acl wal shard command app/inbox/log app/store") {
 			files["internal/"+folder+"/doc.go"] = "package p"
 		}
 		if within(target, "internal") {

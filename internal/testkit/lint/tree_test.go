@@ -192,7 +192,7 @@ func provesBroken(t *testing.T, check func(*tree) []finding, samples []broken) {
 				t.Fatal(err)
 			}
 			got := check(tree)
-			sort.Slice(got, func(i, j int) bool { return got[i] < got[j] })
+			slices.Sort(got)
 			sort.Strings(s.want)
 			if len(got) != len(s.want) {
 				t.Fatalf("found %d, want %d: %q", len(got), len(s.want), got)

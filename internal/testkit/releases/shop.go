@@ -97,7 +97,7 @@ func (s Shop) Fill(ctx context.Context) error {
 	if err := os.WriteFile(filepath.Join(s.Dir, gatewayConfig), []byte(strings.ReplaceAll(shopConfig, "INBOX", inboxSettings)), 0o600); err != nil {
 		return err
 	}
-	behind, o := &shopService{service: service{text: "stored"}}, &operator{ctx: ctx, Gateway: s.Gateway}
+	behind, o := &shopService{text: "stored"}, &operator{ctx: ctx, Gateway: s.Gateway}
 	return s.serve(ctx, behind, func(*os.Process) error {
 		for _, d := range slices.Concat(shopPayments, guardedPayments("first", "a"), triedEvents) {
 			s.send(ctx, d, &behind.service)
@@ -144,7 +144,7 @@ func (s Shop) Crash(ctx context.Context) error {
 
 // Ask notes what an operator sees in the store. Then it starts the gateway, and notes what the service and the clients get.
 func (s Shop) Ask(ctx context.Context, a Answers) error {
-	behind, o := &shopService{service: service{text: "run again"}}, &operator{ctx: ctx, Gateway: s.Gateway}
+	behind, o := &shopService{text: "run again"}, &operator{ctx: ctx, Gateway: s.Gateway}
 	o.noteInbox(a, "at first")
 	o.noteOperations(a)
 	for _, name := range []string{"delivered", "failed", "dead", "large"} {

@@ -107,7 +107,7 @@ func Situations(t *testing.T, build func(App) http.Handler, reasons map[string]s
 		}
 		t.Run(row.Name, func(t *testing.T) {
 			require.NotNil(t, play, "the row needs a test or a reason")
-			s := &situation{T: t, build: build, App: App{Method: "POST", OnHandler: true}, key: "k", body: "{}", caller: "ann"}
+			s := &situation{T: t, build: build, Method: "POST", OnHandler: true, key: "k", body: "{}", caller: "ann"}
 			play(s)
 			require.Contains(t, row.Allowed, cmp.Or(s.result, "protects"))
 		})

@@ -87,7 +87,7 @@ const graceMilli = 10_000
 
 func newFleet(t *testing.T, seed uint64) *fleet {
 	cryptotest.SetGlobalRandom(t, seed)
-	f := &fleet{cluster: cluster{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 2))}, sites: map[string]*site{}}
+	f := &fleet{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 2)), sites: map[string]*site{}}
 	t.Cleanup(func() {
 		for _, g := range f.all() {
 			g.stop()

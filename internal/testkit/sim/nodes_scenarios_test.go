@@ -149,7 +149,7 @@ func (c *cluster) vote(n, candidate *node, term uint64) bool {
 	c.letters = nil
 	n.eng.Group().Receive([]*pb.Message{{
 		Type: pb.MsgVote.Enum(), From: &candidate.id, To: &n.id, Term: &term,
-		Index: proto.Uint64(1000), LogTerm: proto.Uint64(term - 1),
+		Index: proto.Uint64(1000), LogTerm: new(term - 1),
 	}})
 	for _, l := range c.letters {
 		m := &pb.Message{}

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -152,8 +153,8 @@ func postgresBin(t testing.TB) string {
 		}
 	}
 	installed, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // sorted by name
-	for i := len(installed) - 1; i >= 0; i-- {
-		candidates = append(candidates, installed[i])
+	for _, dir := range slices.Backward(installed) {
+		candidates = append(candidates, dir)
 	}
 	for _, dir := range candidates {
 		if isProgram(filepath.Join(dir, "initdb")) && isProgram(filepath.Join(dir, "postgres")) {

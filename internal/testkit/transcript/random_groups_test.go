@@ -179,7 +179,7 @@ func TestCheckedTrimmingAsInRedis(t *testing.T) {
 	forEachSeed(t, redisSince("8.8"), func(t *testing.T, g *generator, p *pair, hapax *memory, _ *oracle) {
 		const entries = 500
 		some := func() string { return strconv.Itoa(1 + g.rnd.IntN(entries)) }
-		for _, key := range strings.Fields("a b c d e f") {
+		for key := range strings.FieldsSeq("a b c d e f") {
 			for i := range entries {
 				p.equal(t, "XADD", key, strconv.Itoa(i+1), "f", strings.Repeat("v", g.rnd.IntN(1<<g.rnd.IntN(12))))
 			}

@@ -80,7 +80,7 @@ type draft struct {
 }
 
 func newDraft(id tailID, after recordID) *draft {
-	d := &draft{part: part{tailID: id, after: after, last: after.lsn}, end: after}
+	d := &draft{tailID: id, after: after, last: after.lsn, end: after}
 	d.batch.Reset(nil)
 	return d
 }

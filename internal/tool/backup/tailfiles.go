@@ -152,7 +152,7 @@ type Gap struct {
 // readTail passes the records that continue g to visit, part by part. Unless untilMilli is 0, it ends before the first
 // record of that time. It takes no lock.
 func (d *Directory) readTail(g *Generation, untilMilli int64, visit func(*draft) error) (Continued, error) {
-	r := tailReader{from: d, generation: g, untilMilli: untilMilli, visit: visit, Continued: Continued{Reach: g.reach(), slots: g.slots}}
+	r := tailReader{from: d, generation: g, untilMilli: untilMilli, visit: visit, Reach: g.reach(), slots: g.slots}
 	// A listing can miss a file that gets its name meanwhile, and a backup may replace a part. So a gap counts only if
 	// a second listing has it too.
 	for first := true; ; first = false {

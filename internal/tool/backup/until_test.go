@@ -59,7 +59,7 @@ func TestRestoreUntilAMistake(t *testing.T) {
 		r := requireRestored(t, w.d, RestoreOptions{UntilMilli: times[len(times)-1]}, want)
 		require.Equal(t, 2, r.Number)
 		require.Equal(t, times[0], r.Tail.TimeMilli)
-		require.Equal(t, &LeftOut{Omitted: tool.Omitted{Operations: tool.List{Count: 2, Lines: []string{`"later"`, `"still later"`}}}}, r.LeftOut)
+		require.Equal(t, &LeftOut{Operations: tool.List{Count: 2, Lines: []string{`"later"`, `"still later"`}}}, r.LeftOut)
 		requireRestored(t, w.d, RestoreOptions{UntilMilli: times[0] + 1}, map[string]string{})
 
 		r = requireRestored(t, w.d, RestoreOptions{UntilMilli: w.Clock.NowMilli() + everyMilli}, w.paid)

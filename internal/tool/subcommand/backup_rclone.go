@@ -131,8 +131,7 @@ func (r *rclone) execute(ctx context.Context, input []byte, command string, args
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("rclone %s: %w", command, context.Cause(ctx))
 	}
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return out, &rcloneError{command, cmp.Or(reasonIn(log.String()), exit.Error()), exit.ExitCode()}
 	}
 	if errors.Is(err, exec.ErrNotFound) {

@@ -86,7 +86,7 @@ func runExample(t *testing.T, dir, command string) (printed string, code int) {
 		return string(out), 0
 	}
 	var words []string
-	for _, w := range strings.Fields(args) {
+	for w := range strings.FieldsSeq(args) {
 		words = append(words, strings.Trim(w, "'"))
 	}
 	out := new(testlog.Buffer)

@@ -102,7 +102,7 @@ func TestHandshakeReadsNoRequest(t *testing.T) {
 		assert.NoError(t, err)
 	}()
 	var err error
-	l.server, err = NewHandshakes(1, time.Minute).Run(&slow{end: end{in: l.up, out: l.down}, sent: sent}, serverConfig())
+	l.server, err = NewHandshakes(1, time.Minute).Run(&slow{in: l.up, out: l.down, sent: sent}, serverConfig())
 	require.NoError(t, err)
 	got, err := l.receive(whole)
 	require.Equal(t, ErrWouldBlock, err)

@@ -84,8 +84,8 @@ func newGateway(t *testing.T, c *settings.Route, store *fakeStore, s *service) *
 	g.writes.SetMax(budgetBytes)
 	operations := &httpop.Service{
 		Runner: &g.runner, Prefix: c.Prefix, NoBodies: !c.StoreBody, Store: store,
-		Naming: httpop.Naming{Profile: cmp.Or(c.Profile, httpop.IETF)},
-		Terms:  operation.Terms{Mode: operation.Mode(c.Mode), Lease: c.Lease, Retention: c.Retention, Wait: c.Wait},
+		Profile: cmp.Or(c.Profile, httpop.IETF),
+		Mode:    operation.Mode(c.Mode), Lease: c.Lease, Retention: c.Retention, Wait: c.Wait,
 	}
 	require.NoError(t, operations.Normal())
 	g.route = &Route{

@@ -94,7 +94,7 @@ func (s *fakeStore) SetNote(_ context.Context, _ string, text []byte, _ time.Dur
 // loseRecord deletes the record that was granted last.
 func (s *fakeStore) loseRecord() {
 	s.mu.Lock()
-	q := &operation.Request{Key: s.lastKey, Terms: operation.Terms{Mode: operation.Strict}} // this mode leaves nothing after a release
+	q := &operation.Request{Key: s.lastKey, Mode: operation.Strict} // this mode leaves nothing after a release
 	s.mu.Unlock()
 	seen, _ := s.Look(context.Background(), q, operation.Attempt{})
 	_ = s.Memory.Release(context.Background(), q, seen)

@@ -305,7 +305,7 @@ func TestAnEventThatWasFoundForgedIsNeverSent(t *testing.T) {
 		g := f.start(hooks("/"))
 		g.inject("Exchange", failWith(errNoAnswer))
 		e := g.event("/", "e")
-		turn := inbox.Turn{Worker: "other", Number: 1, Lease: time.Second, Limits: inbox.Limits{Running: 1}}
+		turn := inbox.Turn{Worker: "other", Number: 1, Lease: time.Second, Running: 1}
 		_, err := f.store.Inbox().Exchange(f.Context(), "/", turn)
 		require.NoError(f, err)
 		turn.Number, turn.Running = 2, 0

@@ -42,7 +42,7 @@ func fieldConditions(text, forms string, places ...fields.Place) (all fields.Con
 // requestConditions reads an item of protect-if.
 func requestConditions(text string) (fields.Conditions, error) {
 	if name, ok := strings.CutPrefix(text, string(fields.InGraphQL)+":"); ok {
-		return fields.Conditions{{Field: fields.Field{Place: fields.InGraphQL, Name: name}}},
+		return fields.Conditions{{Place: fields.InGraphQL, Name: name}},
 			must(graphQLName.MatchString(name), "graphql:NAME with the name of one mutation, such as graphql:addPaymentToOrder")
 	}
 	all, err := fieldConditions(text, "graphql:NAME, or body:, form:, query: or header: with a field and its value, such as body:method=pay",

@@ -11,7 +11,7 @@ import (
 // Each parameter of libpq 18 is used, ignored or refused. None reaches the server, which would not know it.
 func TestLibpqParameters(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
-	for _, param := range strings.Fields(`host=a hostaddr=127.0.0.1 port=1 dbname=d user=u password=p passfile=f require_auth=md5
+	for param := range strings.FieldsSeq(`host=a hostaddr=127.0.0.1 port=1 dbname=d user=u password=p passfile=f require_auth=md5
 		channel_binding=prefer connect_timeout=1 client_encoding=auto application_name=a fallback_application_name=a keepalives=1
 		keepalives_idle=1 keepalives_interval=1 keepalives_count=1 tcp_user_timeout=1 replication=false gssencmode=prefer sslmode=allow
 		requiressl=1 sslnegotiation=direct sslcompression=0 sslcert= sslkey= sslkeylogfile= sslpassword=p sslcertmode=allow sslrootcert=

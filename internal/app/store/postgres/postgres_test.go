@@ -127,7 +127,7 @@ func keyOf(name string) string { return fmt.Sprintf("shop:{%x}", sha256.Sum256([
 func request(in store.Store, mode operation.Mode, name string) *operation.Request {
 	return &operation.Request{
 		Store: in.Records(mode), Key: keyOf(name), Fingerprint: "f", Label: "ann POST /pay " + name,
-		Terms: operation.Terms{Mode: mode, Lease: time.Hour, Retention: 24 * time.Hour, Timeout: time.Minute},
+		Mode: mode, Lease: time.Hour, Retention: 24 * time.Hour, Timeout: time.Minute,
 	}
 }
 

@@ -30,7 +30,7 @@ func NewMemory() *Memory {
 
 // Add stores a new event.
 func (m *Memory) Add(now time.Time, e *inbox.Event) {
-	m.events[e.ID] = &stored{Delivery: inbox.Delivery{ID: e.ID, Received: now, Event: e}}
+	m.events[e.ID] = &stored{ID: e.ID, Received: now, Event: e}
 	m.enqueue(m.events[e.ID], inbox.NewQueue(e.Lane()), now)
 }
 

@@ -85,7 +85,7 @@ func unknownOutcome(t *testing.T, s store.Store) {
 	begin := func(want operation.Outcome) *operation.Operation {
 		op := runner.Begin(ctx, &operation.Request{
 			Store: s.Records(operation.Hold), Key: key, Fingerprint: "f", Label: "acct_17 POST /pay order-1",
-			Terms: operation.Terms{Mode: operation.Hold, Lease: time.Hour, Retention: 24 * time.Hour, Timeout: time.Minute},
+			Mode: operation.Hold, Lease: time.Hour, Retention: 24 * time.Hour, Timeout: time.Minute,
 		})
 		require.Equal(t, want, op.Outcome, op.Err)
 		return op
