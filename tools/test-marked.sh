@@ -16,5 +16,9 @@ esac
 read -ra packages <<<"$2"
 found=$(go list -find -tags "$tags" -f '{{range .TestGoFiles}}{{$.Dir}}/{{println .}}{{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{println .}}{{end}}' "${packages[@]}" |
 	sed "s|^$PWD|.|" | xargs awk "$picks")
-names=$(sed -E 's/.* //; s/\(.*//' <<<"${found:?no test is $1}" | sort -u | paste -s -d '|' -)
+if [ -z "$found" ]; then
+	echo "No test in $2 is $1" >&2
+	exit 1
+fi
+names=$(sed -E 's/.* //; s/\(.*//' <<<"$found" | sort -u | paste -s -d '|' -)
 sed -E 's|/[^/]* .*||' <<<"$found" | uniq | xargs go test -tags "$tags" -run "^($names)\$" "${@:3}"

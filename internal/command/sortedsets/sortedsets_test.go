@@ -64,11 +64,12 @@ func TestNeedsRoom(t *testing.T) {
 // A scan in steps returns each member of a large sorted set once, even if all have one score.
 func TestScanInSteps(t *testing.T) {
 	t.Parallel()
+	random := rand.New(rand.NewPCG(1, 0))
 	for _, scores := range []int{1, 10, 1_000_000} {
 		h := newHarness(t)
 		want := map[string]string{}
 		for i := range 5000 {
-			member, score := fmt.Sprint("member:", i), strconv.Itoa(rand.IntN(scores))
+			member, score := fmt.Sprint("member:", i), strconv.Itoa(random.IntN(scores))
 			want[member] = score
 			h.Do("ZADD", "a", score, member)
 		}

@@ -109,9 +109,10 @@ func TestOverlap(t *testing.T) {
 		}
 		return "", "", false, false
 	}
+	random := rand.New(rand.NewPCG(1, 0))
 	some := func() (texts []string) {
-		for range rand.IntN(5) {
-			texts = append(texts, strings.Repeat("a", rand.IntN(2))+fmt.Sprintf("%0*b", 1+rand.IntN(4), rand.IntN(2)))
+		for range random.IntN(5) {
+			texts = append(texts, strings.Repeat("a", random.IntN(2))+fmt.Sprintf("%0*b", 1+random.IntN(4), random.IntN(2)))
 		}
 		return texts
 	}

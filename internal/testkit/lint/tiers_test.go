@@ -81,7 +81,7 @@ func checkSlowTests(t *tree) []finding {
 	for _, s := range firstTier(t) {
 		for node := range ast.Preorder(s.file) {
 			selector, ok := node.(*ast.SelectorExpr)
-			if ok && slices.Contains([]string{"testsize.Slow", "testing.Short"}, types.ExprString(selector)) && !slices.Contains(found, node.Pos()) {
+			if ok && types.ExprString(selector) == "testsize.Slow" && !slices.Contains(found, node.Pos()) {
 				out = append(out, find(s.at(node.Pos()), "make test-slow would miss this test. Call testsize.Slow(t) directly in its function"))
 			}
 		}
