@@ -61,6 +61,19 @@ func TestAFieldOfTheAnswerNamesTheCaller(t *testing.T) {
 	require.EqualValues(t, 3, s.payments.Load())
 }
 
+func TestNamesThatAreNotUTF8ShareNoReceipt(t *testing.T) {
+	t.Parallel()
+	s := newExistingShop(t)
+	g := start(t, s.service, oneRoute(byField))
+	as := func(name string) string { return `Me: {"data":{"user":{"id":"` + name + `"}}}` }
+	for _, name := range []string{"m\xfcller", "m\xf6ller", `m\ufffdller`, `m\ud800ller`} {
+		g.pay("k", as(name)).is(t, 503, "#auth-unavailable")
+	}
+	g.logged("not UTF-8")
+	g.pay("k", as("müller")).is(t, 200, "payment 1")
+	g.pay("k", as(`m\u00f6ller`)).is(t, 200, "payment 2")
+}
+
 func TestAQuestionWithABodyIsNoOperation(t *testing.T) {
 	t.Parallel()
 	s := newExistingShop(t)

@@ -22,6 +22,8 @@ func (c claims) callerFrom(setting string) (string, error) {
 	switch {
 	case whole != "" && len(names) > 1 && isListOf(names, whole):
 		return "", fmt.Errorf("the token has one claim with the name %s, whose value could be the caller of another token", setting)
+	case hasLostBytes(whole):
+		return "", unclearClaim(setting)
 	case whole != "":
 		return whole, nil
 	case len(names) == 1:
@@ -33,6 +35,9 @@ func (c claims) callerFrom(setting string) (string, error) {
 		if value == "" {
 			return "", noClaim(name)
 		}
+		if hasLostBytes(value) {
+			return "", unclearClaim(name)
+		}
 		items[i] = itemStart(name) + inList.Replace(value)
 	}
 	return strings.Join(items, ","), nil
@@ -43,6 +48,10 @@ func noClaim(name string) error {
 		return errors.New("the setting scope has a comma without a claim beside it")
 	}
 	return fmt.Errorf("the token has no text or number in the claim %s", name)
+}
+
+func unclearClaim(name string) error {
+	return fmt.Errorf("the claim %s has %s. Let the scope name a claim with an id", strings.TrimSpace(name), lostBytes)
 }
 
 func itemStart(name string) string { return strings.TrimSpace(name) + "=" }

@@ -69,3 +69,12 @@ func TestNoTwoTokensShareACaller(t *testing.T) {
 		}
 	}
 }
+
+func TestAClaimThatIsNotUTF8NamesNoCaller(t *testing.T) {
+	for _, setting := range []string{"sub", "sub,org_id"} {
+		for _, name := range []string{"m\xf6ller", `m\udcf6ller`, `m\ufffdller`} {
+			_, err := claims{"sub": json.RawMessage(`"` + name + `"`), "org_id": json.RawMessage("7")}.callerFrom(setting)
+			require.ErrorContains(t, err, "not UTF-8", "%s %q", setting, name)
+		}
+	}
+}
