@@ -160,13 +160,16 @@ func (w *witness) ending(h http.Handler) {
 	w.send(w.Context(), h, "after-the-faults", "a")
 	time.Sleep(10 * time.Second) // the grace period begins with the store's first answer
 	for key, op := range w.ops {
-		began, failed := time.Now(), w.in == operation.Hold && op.aborted
+		failed := w.in == operation.Hold && op.aborted
 		got := w.send(w.Context(), h, key, op.payload)
-		// A late copy of a claim can renew the lease of a failed owner. The retry then waits for the whole grace period, and
-		// may still get 409: see "After two dead owners" in docs/internals/commands.md. The next retry must get the outcome.
-		if failed && time.Since(began) >= 10*time.Second && got.Header.Get("Retry-After") != "" && got.StatusCode == 409 {
+		// A late copy of a claim can renew the lease of a failed owner. The retry then waits for what earlier clients have
+		// left of the grace period, and may still get 409: see "After two dead owners" in docs/internals/commands.md. The
+		// next retry must get the outcome at once, which it would not if the lease had merely lasted too long.
+		if failed && got.Header.Get("Retry-After") != "" && got.StatusCode == 409 {
 			w.Logf("operation %s was held back", key)
+			began := time.Now()
 			got = w.send(w.Context(), h, key, op.payload)
+			assert.Less(w, time.Since(began), 100*time.Millisecond, "operation %s is held back twice", key)
 		}
 		body := bodyOf(w, got)
 		assert.Empty(w, got.Header.Get("Retry-After"), "operation %s has no end: %s", key, body)
