@@ -36,6 +36,8 @@ func TestASweepKnowsRecordsOnDisk(t *testing.T) {
 		l.completeOnDisk(p, "i"+suffix)
 		require.Contains(t, p.do("FLUSHDB"), "PROTECTED")
 		require.Contains(t, p.do("DEL", "d"+suffix), "PROTECTED")
+		require.Contains(t, p.do("GETEX", "d"+suffix, "PX", "5"), "PROTECTED")
+		require.Equal(t, p.do("GET", "d"+suffix), p.do("GETEX", "d"+suffix, "EX", "9900000"))
 		require.Contains(t, p.do("DEL", "i"+suffix), ":1")
 		require.Contains(t, p.do("DELEX", "d"+suffix), ":1")
 	}
@@ -53,11 +55,15 @@ func TestASweepEndsNoRecordAndNoPointer(t *testing.T) {
 		p.do("SET", key, pointerValue, "PX", "60000", "GET", "NX")
 	}
 	for _, key := range []string{"d", pointerKey, longKey} {
-		for _, sweep := range [][]string{{"DEL", key}, {"UNLINK", "cached", key}, {"EXPIRE", key, "0"}, {"PEXPIRE", key, "5"}, {"EXPIREAT", key, "1", "LT"}} {
+		for _, sweep := range [][]string{
+			{"DEL", key}, {"UNLINK", "cached", key}, {"EXPIRE", key, "0"}, {"PEXPIRE", key, "5"}, {"EXPIREAT", key, "1", "LT"},
+			{"GETEX", key, "PX", "5"}, {"GETEX", key, "EXAT", "1"},
+		} {
 			require.Contains(t, p.do(sweep...), "PROTECTED", sweep)
 		}
 		require.Contains(t, p.do("EXPIRE", key, "1", "NX"), ":0", "a sweep for keys without a deadline goes on")
 		require.Contains(t, p.do("EXPIRE", key, "9000000"), ":1")
+		require.Equal(t, p.do("GET", key), p.do("GETEX", key, "EX", "9900000"))
 	}
 	require.Contains(t, p.do("SET", pointerKey, pointerValue, "PX", "5000", "IFEQ", pointerValue), "OK")
 	require.Contains(t, p.do("DELEX", pointerKey), ":1")

@@ -1,6 +1,7 @@
 package strs
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -162,6 +163,11 @@ func getEX(c *command.Ctx) error {
 	deadlineMilli, err := o.expire.deadline(c)
 	if err != nil {
 		return err
+	}
+	if deadlineMilli != 0 {
+		if err := cmp.Or(c.CheckExpire(), c.CheckDeadline(deadlineMilli)); err != nil {
+			return err
+		}
 	}
 	c.ReplyBulk(k, v.Bytes) // before the write, which may move the value
 	switch {
