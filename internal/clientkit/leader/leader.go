@@ -33,7 +33,10 @@ func Follow(ctx context.Context, rdb redis.UniversalClient, key string, send fun
 		if err == nil {
 			return nil
 		}
-		if wasClosed(err) {
+		dropped := wasDropped(rdb, key, err)
+		if dropped {
+			err = errDropped
+		} else if wasClosed(err) {
 			dropClosed(ctx, rdb, key)
 		} else if _, replied := Code(err); !replied && hang.TimedOut(ctx, began, err) {
 			closeIdle(rdb, key, began)
@@ -43,7 +46,7 @@ func Follow(ctx context.Context, rdb redis.UniversalClient, key string, send fun
 		if _, follows := rdb.(*redis.ClusterClient); moved && !follows {
 			return fmt.Errorf("%w: another node has this key. %s", err, UseCluster)
 		}
-		if time.Until(end) < pause || !moved && !Changes(err) && !found(ctx, rdb, key, err) {
+		if time.Until(end) < pause || !moved && !dropped && !Changes(err) && !found(ctx, rdb, key, err) {
 			return err
 		}
 		if DialFailed(err) && Interrupts(ctx, time.Now()) {
@@ -87,7 +90,8 @@ func Answered(err error) bool {
 // Unconnected reports whether go-redis got no connection for a command.
 func Unconnected(err error) bool {
 	return DialFailed(err) || // a dial that timed out is also a DeadlineExceeded
-		errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrClosed) || errors.Is(err, redis.ErrPoolExhausted)
+		errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrClosed) || errors.Is(err, redis.ErrPoolExhausted) ||
+		errors.Is(err, errDropped)
 }
 
 // DialFailed reports whether no connection could be made.
