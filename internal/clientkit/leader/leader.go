@@ -90,8 +90,8 @@ func Answered(err error) bool {
 // Unconnected reports whether go-redis got no connection for a command.
 func Unconnected(err error) bool {
 	return DialFailed(err) || // a dial that timed out is also a DeadlineExceeded
-		errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrClosed) || errors.Is(err, redis.ErrPoolExhausted) ||
-		errors.Is(err, errDropped)
+		errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted) ||
+		errors.Is(err, redis.ErrClosed) || errors.Is(err, errDropped)
 }
 
 // DialFailed reports whether no connection could be made.
